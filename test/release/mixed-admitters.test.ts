@@ -1,4 +1,4 @@
-/** A worker of 0.4 ranks all workers for each key, so beside it none may leave its keys to the admitters. Later releases need no such help. */
+/** Workers of the latest release choose the same admitters. Those of 0.4 know none, so a task may wait for a standby. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -7,8 +7,7 @@ import { assertStarted, FAIR, settledFleet } from "../work/keyed-fleet.ts";
 import { checkOut, LATEST, missingHistory, V0_4 } from "./releases.ts";
 
 for (const release of [...V0_4, LATEST]) {
-  const ranksAll = V0_4.includes(release);
-  test(`${ranksAll ? "every worker admits" : "at most four workers admit"} while workers of ${release} run`, {
+  test(`at most four workers admit while workers of ${release} run`, {
     skip: missingHistory(release),
   }, async () => {
     const old = await import(pathToFileURL(`${checkOut(release, ["src", "package.json"])}/src/core.ts`).href);
@@ -18,11 +17,10 @@ for (const release of [...V0_4, LATEST]) {
       new old.Quorate(fleet.client().store).tasks.type("job", { perKey: FAIR }).work(handler, { concurrency: 10 }),
     );
     await fleet.advance(2_000);
-    if (ranksAll) assert.equal(watching().length, 8);
-    else assert.ok(watching().length <= 4);
+    assert.ok(watching().length <= 4);
     await fleet.flow(20, 20, (n) => fleet.submit({ key: `k${n}` }));
     await fleet.advance(500);
-    assertStarted(fleet, 20, 40);
+    assertStarted(fleet, 20, V0_4.includes(release) ? 150 : 40);
     await fleet.runUntil(Promise.all(workers.map((worker) => worker.drain())));
     await fleet.advance(11_000);
     assert.equal(watching().length, 4);

@@ -74,7 +74,6 @@ export class Consumer<T> implements AsyncDisposable {
     const { clock } = store;
     const pause = new PauseState(store, queue.layout.paused);
     const partitions = new Partitions(new FleetView(store, queue.layout), queue.layout.partitions, clock.now());
-    partitions.ignoresOwners = queue.limit !== undefined;
     const onDemand = (): void => this.#fetcher.onDemand();
     const buffer = new ReceiveBuffer<Delivery<T>>(clock, {
       start: () => this.#start(),

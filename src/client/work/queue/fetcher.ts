@@ -15,7 +15,7 @@ import { MAX_BATCH_WRITES } from "../../session/txn-batcher.ts";
 import { type ClaimControl, type Throttle, UNTHROTTLED } from "../outage/throttle.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
 import type { ClaimedMessage } from "./claims/claimer.ts";
-import type { ScanResult } from "./claims/scanner.ts";
+import { NO_SLOT, type ScanResult } from "./claims/scanner.ts";
 import type { Delivery } from "./delivery/delivery.ts";
 import type { Dispatcher } from "./delivery/dispatcher.ts";
 import { Notifications } from "./fleet/notifications.ts";
@@ -83,6 +83,7 @@ export class Fetcher implements ClaimControl {
       onChange,
     });
     if (queue.tickets !== undefined) queue.tickets.onAdded = onChange;
+    if (queue.sharedSlots !== undefined) queue.sharedSlots.onUnblocked = (): void => this.wake();
   }
 
   /** Whether the consumer is registered as paused, and has no claim in flight. */
@@ -164,7 +165,7 @@ export class Fetcher implements ClaimControl {
 
   /** Registers the consumer under `session`, and claims messages until the session ends or the consumer closes. */
   async run(session: Session): Promise<void> {
-    const { buffer, window, pause } = this.#options;
+    const { queue, buffer, window, pause } = this.#options;
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
     const registration = new Registration(this.#options, session, {
       idle: (reserved) => this.#idleForEagerStart(reserved),
@@ -185,18 +186,21 @@ export class Fetcher implements ClaimControl {
         }
         const result = await this.#claim(registration, capacity, ctx);
         if (result === null) continue;
-        if (result.claimed.length > 0) await this.#yieldToHandlers(result.claimed.length);
+        if (result === NO_SLOT) await this.#awaitSharedSlot(registration, ctx);
+        else if (result.claimed.length > 0) await this.#yieldToHandlers(result.claimed.length);
         else if (notifications === this.#notifications && !pause.isPaused)
           await this.#idle(registration, result.nextDue, ctx);
       }
     } finally {
+      queue.sharedSlots?.withdraw();
       await registration.close();
     }
   }
 
   /** Removes or waits out the first reason why the consumer cannot claim. */
   async #awaitCapacity(registration: Registration, ctx: OperationContext): Promise<void> {
-    const { window, partitions, pause, onParked } = this.#options;
+    const { queue, window, partitions, pause, onParked } = this.#options;
+    queue.sharedSlots?.withdraw();
     if (this.#isRegistryStale) {
       await registration.withdrawOffers();
       this.#isRegistryStale = false;
@@ -224,6 +228,7 @@ export class Fetcher implements ClaimControl {
     const throttle = this.#throttle;
     const fitting = limited === undefined ? capacity : await limited.fitting(capacity, ctx);
     if (limited !== undefined && fitting === 0) {
+      queue.sharedSlots?.withdraw();
       await this.#awaitLimit(limited.recheckMs, capacity, ctx);
       scanner.rescan();
       return null;
@@ -238,6 +243,7 @@ export class Fetcher implements ClaimControl {
     });
     this.#scanDispatched = dispatched.catch(() => undefined);
     const result = await scan;
+    if (result !== NO_SLOT) queue.sharedSlots?.endClaim(result.claimed.length);
     await dispatched;
     if (result.claimed.length > 0) this.#usedThrottle = throttle;
     inbox?.recordClaims(result.claimed.length);
@@ -295,10 +301,11 @@ export class Fetcher implements ClaimControl {
    * stolen.
    */
   async #idle({ help, limited }: Registration, nextDue: number | null, ctx: OperationContext): Promise<void> {
+    limited?.onIdle();
     this.#watches.followFleet();
     this.#watches.onIdle();
-    // A consumer that has never been idle would be on duty anyway. One that serves all partitions always is.
-    if (limited === undefined) help.enrol();
+    // A consumer that has never been idle would be on duty anyway.
+    help.enrol();
     this.#offer();
     const timer = this.#polling.schedule(nextDue, () => this.wake());
     this.#idleUntil = nextDue ?? Number.POSITIVE_INFINITY;
@@ -345,6 +352,15 @@ export class Fetcher implements ClaimControl {
       while (isWaiting()) await this.#sleep(ctx);
     } finally {
       timer.cancel();
+    }
+  }
+
+  /** Waits for a slot of the shared limit, and meanwhile calls other consumers to the messages. */
+  async #awaitSharedSlot({ help }: Registration, ctx: OperationContext): Promise<void> {
+    const { queue, pause } = this.#options;
+    while (queue.sharedSlots?.isBlocked === true && !pause.isPaused && !this.#isRegistryStale) {
+      help.onFull();
+      await this.#sleep(ctx);
     }
   }
 

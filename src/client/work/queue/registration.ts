@@ -41,25 +41,26 @@ export class Registration {
 
   constructor(options: RegistrationOptions, session: Session, receiver: Receiver) {
     const { queue, partitions, starts } = options;
-    const { layout, limit, tickets } = queue;
+    const { layout, limit, tickets, sharedSlots } = queue;
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
     const batcher = sharedBatcher(queue.sessions.store, session, layout.writers);
     const help = new RosterWriter(batcher, layout, partitions.roster, consumerId);
-    const limited = limit && new LimitedClaims(limit, batcher, layout);
+    const limited = limit && new LimitedClaims(limit, { batcher, layout, partitions, help });
     this.#options = options;
     this.#receiver = receiver;
     this.#consumerId = consumerId;
     this.batcher = batcher;
     this.help = help;
     this.limited = limited;
-    this.scanner = new Scanner({ ...options, limited, help, batcher, layout, consumerId, tickets });
-    if (limit === undefined && queue.lastAttempt > 1)
+    this.scanner = new Scanner({ ...options, limited, help, batcher, layout, consumerId, tickets, sharedSlots });
+    if ((limit ?? sharedSlots) === undefined && queue.lastAttempt > 1)
       this.inbox = new Inbox(batcher, layout, consumerId, receiver.accept, starts);
   }
 
   async open(concurrency: number, weight: number): Promise<void> {
     const { layout, settings, sessions } = this.#options.queue;
     const startedAt = Math.floor(sessions.store.clock.wallClock());
+    if (this.limited === undefined) this.help.onRegistering();
     const registeredAt = await this.scanner.register(weight, concurrency, settings);
     const names = { batcher: this.batcher, layout, consumerId: this.#consumerId };
     this.#entry = new RegistryEntry({ ...names, registeredAt, startedAt, settings: settings?.encoded });

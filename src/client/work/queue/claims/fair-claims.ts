@@ -65,7 +65,7 @@ export class FairClaims {
     const { pause, partitions, claimer } = this.#parts;
     const scanned = await this.#unticketed.choose(want, ctx);
     if (pause.isPaused) return [];
-    const skip = hasLost ? want * partitions.rankFor(tickets.next(1, 0)[0]?.order ?? "") : 0;
+    const skip = hasLost ? want * partitions.fleet.rankFor(tickets.next(1, 0)[0]?.order ?? "") : 0;
     const isOutranked = scanned.some((each) => Number(each.order[0]) < tickets.priority);
     const next = isOutranked ? [] : this.#ranking.next(want - scanned.length, skip);
     const wasLeft = next.some((ticket) => this.#wasLeft(ticket));

@@ -8,17 +8,18 @@
  * So is a message that has a ticket (`fair-claims.ts`).
  */
 
-import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, type Reads, type Results, readNamed, resultsOf } from "../../../kv/multi-read.ts";
 import { comparison, getOp, prefixEnd, putOp } from "../../../kv/requests.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
+import type { SharedSlots } from "../../shared-limit.ts";
 import type { Starts } from "../../starts.ts";
 import { encodeRegistration } from "../../workers.ts";
-import { membersOf, type Partitions } from "../fleet/partitions.ts";
+import { GRACE_MS } from "../fleet/delays.ts";
+import type { Partitions } from "../fleet/partitions.ts";
 import type { AnnouncedSettings } from "../fleet/registry-entry.ts";
-import { GRACE_MS } from "../fleet/roster.ts";
 import type { RosterWriter } from "../fleet/roster-writer.ts";
 import { censusOf, censusReads, isEmpty } from "../store/census.ts";
 import { formatGuard } from "../store/format-version.ts";
@@ -40,6 +41,9 @@ export interface ScanResult {
   /** When the next delayed message is due, in Unix milliseconds, or null if none is known. */
   readonly nextDue: number | null;
 }
+
+/** The result of a scan that has found messages, but no slot of a shared limit. */
+export const NO_SLOT: ScanResult = { claimed: [], nextDue: null };
 
 /** A listing, and the read that it came from. */
 interface Scan {
@@ -63,6 +67,7 @@ export interface ScannerOptions {
   readonly help: RosterWriter;
   readonly tickets?: Tickets | undefined;
   readonly limited?: LimitedClaims | undefined;
+  readonly sharedSlots?: SharedSlots | undefined;
 }
 
 /** How many extra keys to list per partition, because other consumers may claim some of the messages. */
@@ -93,6 +98,7 @@ export class Scanner {
   readonly #rotation: Rotation;
   readonly #help: RosterWriter;
   readonly #tickets: Tickets | undefined;
+  readonly #sharedSlots: SharedSlots | undefined;
   readonly #fair: FairClaims | undefined;
   /**
    * The number of claims in each partition when it was last read. A scan lists that many extra keys, to get past the
@@ -129,6 +135,7 @@ export class Scanner {
     this.#pause = pause;
     this.#rotation = rotation;
     this.#help = help;
+    this.#sharedSlots = options.sharedSlots;
     this.#tickets = tickets;
     this.#claimer = new Claimer(batcher, layout, consumerId, starts, limited);
     this.#urgent = new UrgentMessages(layout);
@@ -151,8 +158,8 @@ export class Scanner {
       guard: formatGuard(this.#layout),
       request: { compare: [], success, failure: [] },
     });
-    this.#partitions.identify(this.#consumerId, this.#store.clock.now());
-    if (responses !== null) this.#assignPartitions(resultsOf(consumers, responses.slice(-1)).kvs);
+    const found = responses === null ? undefined : resultsOf(consumers, responses.slice(-1)).kvs;
+    this.#partitions.fleet.onRegistered(this.#consumerId, found, revision);
     return revision;
   }
 
@@ -193,7 +200,9 @@ export class Scanner {
   async claim(want: number, ctx: OperationContext): Promise<ScanResult> {
     if (this.#fair?.hasWork === true) {
       if (this.#partitions.pendingPoll !== null) await this.#takeCensus(ctx);
-      const claimed = await this.#fair.claim(want, ctx);
+      const count = this.#sharedSlots?.reserve(want) ?? want;
+      if (count === 0) return NO_SLOT;
+      const claimed = await this.#fair.claim(count, ctx);
       if (claimed.length > 0 || this.#fair.isDenied) return { claimed, nextDue: this.#nextDue };
     }
     let scan = this.#reusableScan(want) ?? this.#announced(want) ?? (await this.#scan(want, ctx));
@@ -203,13 +212,22 @@ export class Scanner {
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
     // The scan may have brought tickets.
     if (this.#tickets?.sampledAt !== undefined && this.#fair?.hasWork === true) {
-      const claimed = await this.#fair.claim(want, ctx);
+      const count = this.#sharedSlots?.reserve(want) ?? want;
+      if (count === 0) return NO_SLOT;
+      const claimed = await this.#fair.claim(count, ctx);
       if (claimed.length > 0 || this.#fair.isDenied) {
         if (scan.listing.size === 0) this.#take(scan, 0);
         return { claimed, nextDue: this.#nextDue };
       }
     }
-    const chosen = this.#take(scan, this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want);
+    let count = this.#isStealing ? Math.min(want, this.#stealing.batchLimit) : want;
+    if (this.#sharedSlots !== undefined && scan.listing.size > 0) {
+      count = this.#sharedSlots.reserve(Math.min(count, scan.listing.size));
+      // Announced messages are in no listing that the next claim could use.
+      if (count < scan.listing.size && scan !== this.#latest) this.#partitions.wakeAssigned(this.#store.clock.now());
+      if (count === 0) return NO_SLOT;
+    }
+    const chosen = this.#take(scan, count);
     // A sweep that has ended says nothing about the messages before its cursors.
     if (chosen.length === 0 && scan.sweep !== null && scan.unswept === 0) return await this.claim(want, ctx);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
@@ -307,7 +325,7 @@ export class Scanner {
     const all = {
       sampled: sample?.reads ?? [],
       results: reads,
-      consumers: this.#partitions.areMembersWatched ? [] : [getPrefixOp(layout.consumers)],
+      consumers: this.#partitions.fleet.isWatched ? [] : [getPrefixOp(layout.consumers)],
       delayed: getPrefixOp(layout.allDelayed, { keysOnly: true, limit: 1, maxCount: 0 }),
       paused: isCensus ? [] : [getOp(layout.paused)],
     };
@@ -319,7 +337,7 @@ export class Scanner {
       readNamed(this.#store, all, call),
     );
     if (needsLinearizableScan) this.#partitions.recordLinearizableScan();
-    for (const { kvs } of consumers) this.#assignPartitions(kvs);
+    for (const { kvs } of consumers) this.#partitions.fleet.onScanned(kvs);
     const [due = null] = delayed.kvs.map(({ key }) => layout.dueOf(key));
     // A plan outlasts the consumer's duty, because full deputies renew their call only after a wake-up.
     const planned = due === this.#partitions.firstDue ? this.#nextDue : null;
@@ -340,11 +358,6 @@ export class Scanner {
     const at = due + roster.promotionDelayMs(now);
     if (at <= wallClock) this.#help.onTakeover(0);
     return at <= wallClock || roster.isOnDuty(now) ? at : null;
-  }
-
-  #assignPartitions(registrations: readonly KeyValue[]): void {
-    if (this.#partitions.areMembersWatched) return;
-    this.#partitions.assign(membersOf(this.#layout, registrations), this.#store.clock.now());
   }
 
   /** Whether the next scan is a poll, or checks on other consumers, and so will probably find nothing. */

@@ -6,13 +6,11 @@
  * A consumer that does not watch the tickets sets no timer: its scans find the messages that their owners have left.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
+import { TICKET_OWNER_MS } from "../fleet/delays.ts";
 import type { Partitions } from "../fleet/partitions.ts";
 import { visiblePartition } from "../store/layout.ts";
 import { MAX_RANKED_TICKETS, type Ticket, type Tickets } from "./tickets.ts";
 
-/** The time that the owner has for its claim, and then each group of ranks. */
-const OWNER_MS = 15;
-const GROUP_MS = 8;
 /** How long a consumer acts as a partition's owner after replacing it, unless it loses a claim there. */
 const TAKEOVER_MS = 2_000;
 
@@ -37,7 +35,7 @@ export class TicketRanking {
   /** Returns whether the consumer should claim a ticket now. If not, `Tickets.onAdded` is called when it should. */
   check(): boolean {
     const [tickets, now] = [this.#tickets, this.#clock.now()];
-    if (this.#wasFull) this.#unrankedUntil = now + OWNER_MS;
+    if (this.#wasFull) this.#unrankedUntil = now + TICKET_OWNER_MS;
     this.#wasFull = false;
     this.#timer?.cancel();
     if (tickets.size === 0) return false;
@@ -86,7 +84,7 @@ export class TicketRanking {
     if (this.#partitions.isOwn(partition) || now < (this.#takeovers.get(partition) ?? now)) return 0;
     let dueAt = this.#dueAt.get(ticket);
     if (dueAt === undefined) {
-      dueAt = now + OWNER_MS + GROUP_MS * Math.floor(Math.log2(this.#partitions.rankFor(`${partition}`) || 1));
+      dueAt = now + this.#partitions.fleet.delayFor("ticket", `${partition}`);
       this.#dueAt.set(ticket, dueAt);
     }
     return dueAt - (sampledAt ?? now);

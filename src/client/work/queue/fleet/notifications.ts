@@ -3,7 +3,10 @@
  *
  *     on duty ───▶ all wake-up keys and control keys (the pause key, and those of `roster.ts`)
  *     off duty ──▶ the wake-up keys of its own partitions, and the control keys
- *     in a fleet ▶ also the consumers
+ *     in a fleet ▶ also the consumers (`fleet-view.ts`)
+ *
+ * Narrowing takes a read and a watch for each partition. A client with many consumers therefore keeps the single watch
+ * of a quiet queue, and ignores the wake-ups that it would not have received.
  *
  * The watches follow the cluster's leader, which sees commits before the other members.
  */
@@ -13,7 +16,12 @@ import { type KeyRange, listAndWatch, type RangeState } from "../../../kv/list-a
 import { prefixEnd, prefixRange } from "../../../kv/requests.ts";
 import { isHidden, type Layout, visiblePartition } from "../store/layout.ts";
 import type { PauseState } from "../store/pause.ts";
-import { membersOf, type Partitions } from "./partitions.ts";
+import { countConsumer, hasManyConsumers } from "./consumer-count.ts";
+import type { Partitions } from "./partitions.ts";
+
+/** A queue is quiet until a consumer has ignored this many wake-ups in one period. */
+const MAX_IGNORED = 16;
+const PERIOD_MS = 30_000;
 
 interface Watched {
   readonly store: Store;
@@ -31,10 +39,19 @@ export class Notifications {
   /** Null unless `run` is in progress. */
   #running: PromiseWithResolvers<void> | null = null;
   #route: number | undefined;
+  /** Whether the consumer acts on the wake-ups of other consumers' partitions. */
+  #attendsAll = true;
   #watchesAll = true;
+  #ignored = { count: 0, until: Number.NEGATIVE_INFINITY };
 
   constructor(watched: Watched) {
     this.#watched = watched;
+    const { fleet } = watched.partitions;
+    fleet.onChange(() => {
+      if (!fleet.isWatched) return;
+      this.#onRosterChange();
+      watched.onChange();
+    });
   }
 
   /** Updates `partitions` and `pause` until the signal is aborted or the store is closed. */
@@ -44,11 +61,13 @@ export class Notifications {
     const stop = (): void => this.#running?.resolve();
     this.#running = Promise.withResolvers();
     signal.addEventListener("abort", stop);
+    countConsumer(store, 1);
     try {
       this.#route = store.preferLeader?.();
       this.#openWatches();
       await this.#running.promise;
     } finally {
+      countConsumer(store, -1);
       this.#running = null;
       signal.removeEventListener("abort", stop);
       this.#closeWatches();
@@ -57,24 +76,33 @@ export class Notifications {
 
   /** Starts to watch the consumers if they form a fleet. */
   followFleet(): void {
-    const { partitions } = this.#watched;
-    if (partitions.areMembersWatched || !partitions.roster.isFleet) return;
-    partitions.areMembersWatched = true;
-    this.#openWatches();
+    const { partitions, signal } = this.#watched;
+    if (this.#running === null || partitions.fleet.isWatched || !partitions.roster.isFleet) return;
+    outsideTrace(() => partitions.fleet.watch(signal)).catch(this.#running.reject);
   }
 
   /** Only an idle consumer stops watching other partitions. A busy one must learn of more urgent messages there. */
   onIdle(): void {
     const { partitions, store } = this.#watched;
-    if (!this.#watchesAll || partitions.roster.isOnDuty(store.clock.now())) return;
+    if (!this.#attendsAll || partitions.roster.isOnDuty(store.clock.now())) return;
+    this.#attendsAll = false;
+    if (!hasManyConsumers(store)) this.#narrow();
+  }
+
+  #onIgnored(now: number): void {
+    if (now >= this.#ignored.until) this.#ignored = { count: 0, until: now + PERIOD_MS };
+    if (++this.#ignored.count >= MAX_IGNORED && this.#watchesAll) this.#narrow();
+  }
+
+  #narrow(): void {
     this.#watchesAll = false;
     this.#openWatches();
   }
 
   #ranges(): readonly KeyRange[] {
     const { layout, partitions } = this.#watched;
-    const ranges: KeyRange[] = partitions.areMembersWatched ? [prefixRange(layout.consumers)] : [];
-    if (this.#watchesAll) return [...ranges, prefixRange(layout.wakes)];
+    if (this.#watchesAll) return [prefixRange(layout.wakes)];
+    const ranges: KeyRange[] = [];
     for (let partition = 0; partition < layout.partitions; partition++) {
       if (partitions.isOwn(partition)) ranges.push({ key: layout.wake(partition), rangeEnd: "" });
     }
@@ -102,19 +130,14 @@ export class Notifications {
   }
 
   async #watch(range: KeyRange, signal: AbortSignal): Promise<void> {
-    const { store, layout, partitions, pause, onChange } = this.#watched;
+    const { store, pause, onChange } = this.#watched;
     let isListing = true;
     for await (const state of listAndWatch(store, range, { signal })) {
       if (signal.aborted) return;
-      if (range.key === layout.consumers) {
-        partitions.assign(membersOf(layout, [...state.kvs.values()]), store.clock.now());
-        this.#onRosterChange();
-      } else {
-        this.#applyWakeUps(state, isListing);
-        if (range.rangeEnd !== "") this.#applyControlKeys(state, isListing);
-      }
+      const hasWoken = this.#applyWakeUps(state, isListing);
+      const hasChanged = range.rangeEnd !== "" && this.#applyControlKeys(state, isListing);
       isListing = false;
-      onChange();
+      if (hasWoken || hasChanged) onChange();
       const route = store.preferLeader?.();
       if (route === this.#route || pause.isPaused) continue;
       this.#route = route;
@@ -124,23 +147,35 @@ export class Notifications {
     if (!signal.aborted) this.#running?.resolve();
   }
 
-  #applyWakeUps({ events }: RangeState, isListing: boolean): void {
+  /** Returns whether a partition needs a scan. */
+  #applyWakeUps({ events }: RangeState, isListing: boolean): boolean {
     const { store, layout, partitions } = this.#watched;
     const now = store.clock.now();
+    let hasWoken = false;
     for (const { kv, prevKv } of events) {
       if (kv.key >= layout.roster) continue;
       // Only earlier releases put the wake-up key of a hidden partition.
       const partition = Number.parseInt(kv.key.slice(layout.wakes.length), 16);
+      const visible = visiblePartition(partition);
+      if (isListing && partitions.wasWokenAt(visible, kv.modRevision)) continue;
+      if (!this.#attendsAll && !partitions.isOwn(visible)) {
+        if (!isListing) this.#onIgnored(now);
+        continue;
+      }
       // An event with a previous value comes from a repeated listing, which may have skipped wake-ups.
       const names = isListing || prevKv !== null || isHidden(partition) ? "" : kv.value;
-      partitions.wake(visiblePartition(partition), kv.modRevision, now, names);
+      partitions.wake(visible, kv.modRevision, now, names);
+      hasWoken = true;
     }
+    return hasWoken;
   }
 
-  #applyControlKeys({ events, kvs }: RangeState, isListing: boolean): void {
+  /** Returns whether the change concerns this consumer. */
+  #applyControlKeys({ events, kvs }: RangeState, isListing: boolean): boolean {
     const { store, layout, partitions, pause } = this.#watched;
     const changes = events.filter(({ kv }) => kv.key >= layout.roster);
-    if (changes.length === 0 && !isListing) return;
+    if (changes.length === 0 && !isListing) return false;
+    const { rank } = partitions.roster;
     const { paused, helpCalls, enrolments } = layout;
     const now = store.clock.now();
     // The pause key may have been deleted between two watches.
@@ -157,13 +192,16 @@ export class Notifications {
     const enrolled = [...kvs.keys()].filter((key) => key.startsWith(enrolments));
     partitions.roster.setEnrolled(new Set(enrolled.map((key) => key.slice(enrolments.length))));
     this.#onRosterChange();
+    // A consumer that is not idle may now have to call for help.
+    if (isListing || rank !== partitions.roster.rank || !partitions.areClean) return true;
+    return changes.some(({ kv }) => !kv.key.startsWith(enrolments));
   }
 
   #onRosterChange(): void {
     const { store, partitions } = this.#watched;
     const now = store.clock.now();
-    if (!this.#watchesAll && partitions.roster.isOnDuty(now)) {
-      this.#watchesAll = true;
+    if (!this.#attendsAll && partitions.roster.isOnDuty(now)) {
+      this.#attendsAll = this.#watchesAll = true;
       partitions.wakeToHelp(now);
     }
     this.#openWatches();

@@ -10,11 +10,10 @@
  * Ownership is a hint, not a lock: an idle consumer steals from any partition, and claims ensure exclusivity.
  */
 
-import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
-import { MAX_WEIGHT, type Placement, type PlacementNode } from "../../../placement/placement.ts";
-import { rendezvous } from "../../../placement/rendezvous.ts";
-import type { Layout } from "../store/layout.ts";
-import { GRACE_MS, Roster } from "./roster.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { GRACE_MS } from "./delays.ts";
+import type { FleetView } from "./fleet-view.ts";
+import type { Roster } from "./roster.ts";
 import type { Sampler } from "./sample.ts";
 
 /** The partitions that a consumer owns, in ascending order. It has handled their wake-ups up to `revision`. */
@@ -44,40 +43,26 @@ export interface Arrival {
 /** An idle consumer scans every dirty partition well within this many ms. */
 const OVERDUE_MS = 100;
 
-function signatureOf(members: readonly PlacementNode[]): string {
-  return members.map(({ id, weight }) => `${id}*${weight}`).join();
-}
-
-/** Parses the consumers' registrations. A missing or invalid prefetch count counts as 1. */
-export function membersOf(layout: Layout, registrations: readonly KeyValue[]): readonly PlacementNode[] {
-  return registrations.map(({ key, value }) => {
-    const weight = Number(value);
-    const isValid = Number.isSafeInteger(weight) && weight >= 1 && weight <= MAX_WEIGHT;
-    return { id: key.slice(layout.consumers.length), weight: isValid ? weight : 1 };
-  });
-}
-
 export class Partitions {
-  readonly roster: Roster = new Roster();
-  /** Whether a watch calls `assign`, so that scans need not read the consumers. */
-  areMembersWatched = false;
+  readonly fleet: FleetView;
+  readonly roster: Roster;
   /** When the first delayed message of the latest read is due, in Unix milliseconds. */
   firstDue: number | null = null;
   /** A poll that the next scan makes with a census (`census.ts`). A full one also lists the consumer's own partitions. */
   pendingPoll: "quick" | "full" | null = null;
-  /** Set under a limit for all consumers, where an owner may never get the capacity to serve its partitions. */
+  /** Whether the consumer treats all partitions as its own. Change it with `setIgnoresOwners`. */
   ignoresOwners = false;
   /** Adds reads to every scan and poll. */
   sampler: Sampler | undefined;
   readonly #partitions: readonly PartitionState[];
-  #membersSignature = "";
-  #placement: Placement | null = null;
-  #consumerId = "";
   #needsLinearizableScan = true;
   /** The announced messages, which all have the same revision. */
   #arrivals: Arrival[] = [];
 
-  constructor(count: number, now: number) {
+  constructor(fleet: FleetView, count: number, now: number) {
+    this.fleet = fleet;
+    this.roster = fleet.roster;
+    fleet.onChange((changedAt) => this.#assign(changedAt));
     this.#partitions = Array.from({ length: count }, () => ({
       dirtySince: now - GRACE_MS,
       firstRevision: 0,
@@ -86,35 +71,26 @@ export class Partitions {
     }));
   }
 
-  isAssignedTo(members: readonly PlacementNode[]): boolean {
-    return signatureOf(members) === this.#membersSignature;
-  }
-
-  /** Sets the consumer's ID, which changes with its session. */
-  identify(consumerId: string, now: number): void {
-    this.#consumerId = consumerId;
-    if (this.#placement !== null) this.#place(this.#placement, now);
-  }
-
-  /** Assigns the partitions to the consumers in proportion to their weights, which are their prefetch counts. */
-  assign(members: readonly PlacementNode[], now: number): void {
-    if (this.isAssignedTo(members)) return;
-    this.#membersSignature = signatureOf(members);
-    this.#place(rendezvous(members), now);
-  }
-
-  #place(placement: Placement, now: number): void {
-    this.#placement = placement;
-    const owned = new Map(placement.nodes.map(({ id }) => [id, 0]));
+  /** Assigns the partitions to the consumers in proportion to their weights. */
+  #assign(now: number): void {
+    const { members, consumerId } = this.fleet;
+    const owned = new Map(members.map(({ id }) => [id, 0]));
     for (const [index, partition] of this.#partitions.entries()) {
       const wasOwn = partition.own;
-      const owner = placement.locate(`${index}`)?.id ?? this.#consumerId;
+      const owner = this.fleet.ownerOf(index);
       owned.set(owner, (owned.get(owner) ?? 0) + 1);
-      partition.own = this.ignoresOwners || owner === this.#consumerId;
+      partition.own = this.ignoresOwners || owner === consumerId;
       // The previous owner may have crashed, in which case its claims expired without a wake-up.
       if (!wasOwn && partition.own) this.#forceScan(partition, now);
     }
-    this.roster.setMembers(owned, this.#consumerId);
+    this.roster.setMembers(owned, consumerId);
+  }
+
+  /** Under a full limit for all consumers, an owner may never get the capacity to serve its partitions. */
+  setIgnoresOwners(ignoresOwners: boolean, now: number): void {
+    if (ignoresOwners === this.ignoresOwners) return;
+    this.ignoresOwners = ignoresOwners;
+    this.identify(this.#consumerId, now);
   }
 
   /** Returns the consumer's own partitions, or null if it has none or one may have unclaimed messages. */
@@ -137,10 +113,6 @@ export class Partitions {
     );
   }
 
-  get consumerId(): string {
-    return this.#consumerId;
-  }
-
   get areClean(): boolean {
     return this.#partitions.every(({ dirtySince }) => dirtySince === null);
   }
@@ -149,27 +121,13 @@ export class Partitions {
     return this.#partitions.every(({ own }) => own);
   }
 
-  get isAlone(): boolean {
-    return this.#placement?.nodes.every(({ id }) => id === this.#consumerId) ?? true;
-  }
-
   isOwn(index: number): boolean {
     return this.#partitions[index]?.own === true;
   }
 
-  /** Returns how many other consumers rank before this one for `key`. */
-  rankFor(key: string): number {
-    let rank = 0;
-    for (const { id } of this.#placement?.preference(key) ?? []) {
-      if (id === this.#consumerId) break;
-      rank += 1;
-    }
-    return rank;
-  }
-
-  /** How many consumers have a lower ID. An ID starts with its session's, so clients have the same order in all queues. */
-  get position(): number {
-    return this.#placement?.nodes.filter(({ id }) => id < this.#consumerId).length ?? 0;
+  /** Whether the partition's latest wake-up had this revision. */
+  wasWokenAt(index: number, revision: number): boolean {
+    return this.#partitions[index]?.revision === revision;
   }
 
   /**
@@ -268,6 +226,7 @@ export class Partitions {
    */
   selectForScan(now: number, onlyOthers = false): readonly number[] {
     this.#arrivals = [];
+    if (this.areClean) return [];
     const dirty = [...this.#partitions.entries()].filter(
       ([, { dirtySince, own }]) => dirtySince !== null && !(own && onlyOthers),
     );

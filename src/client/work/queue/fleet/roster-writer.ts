@@ -4,6 +4,7 @@ import { comparison, putOp } from "../../../kv/requests.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
 import { formatGuard } from "../store/format-version.ts";
 import type { Layout } from "../store/layout.ts";
+import { hasManyConsumers } from "./consumer-count.ts";
 import type { Roster } from "./roster.ts";
 
 /** The minimum time between two attempts to write one key. */
@@ -31,7 +32,16 @@ export class RosterWriter {
 
   /** Enrols the consumer once it is part of a fleet. */
   enrol(): void {
-    if (this.#enrolment !== null || !this.#roster.isFleet || !this.#mayWrite(this.#key)) return;
+    if (this.#roster.isFleet) this.#enrol();
+  }
+
+  /** A client with many consumers enrols them in the transactions that register them, which halves its writes. */
+  onRegistering(): void {
+    if (hasManyConsumers(this.#batcher.session.store)) this.#enrol();
+  }
+
+  #enrol(): void {
+    if (this.#enrolment !== null || !this.#mayWrite(this.#key)) return;
     const success = [putOp(this.#key, "", this.#batcher.session.id)];
     this.#enrolment = this.#write({ compare: [], success, failure: [] }).then((revision) => {
       if (revision === null) this.#enrolment = null;

@@ -9,17 +9,10 @@
  * Like ownership, duty is a hint: every consumer polls all partitions. Does no I/O.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { DELAYS, OFF_DUTY_GRACE_MS, SECOND_DEPUTY_GRACE_MS } from "./delays.ts";
 
 /** With fewer consumers, each is an owner or a deputy anyway. */
 export const MIN_FLEET = 4;
-/** How long other consumers leave a message to its partition's owner, at least. */
-export const GRACE_MS = 30;
-/** Added for each doubling of the rank, so that consumers on duty do not compete. */
-const STAGGER_MS = 6;
-/** Without a call, the second deputy is needed only if both an owner and the first deputy have stopped. */
-const SECOND_DEPUTY_GRACE_MS = 100;
-/** Longer than the grace period of any consumer on duty. */
-const OFF_DUTY_GRACE_MS = 150;
 const CALL_MS = 10_000;
 /** The grace periods suffice while a read takes no longer than this. */
 const PROMPT_READ_MS = 10;
@@ -110,7 +103,7 @@ export class Roster {
   }
 
   get #staggeredMs(): number {
-    return GRACE_MS + STAGGER_MS * Math.log2(1 + (this.rank ?? 0));
+    return DELAYS.steal(this.rank ?? 0);
   }
 
   /** How long this consumer leaves a due message for others to promote. */

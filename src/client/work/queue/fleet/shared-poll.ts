@@ -14,7 +14,7 @@ import { getPrefixOp, readNamed } from "../../../kv/multi-read.ts";
 import { isAbsent, prefixEnd } from "../../../kv/requests.ts";
 import { censusOf, censusReads, isEmpty } from "../store/census.ts";
 import type { Layout } from "../store/layout.ts";
-import { membersOf, type Partitions } from "./partitions.ts";
+import type { Partitions } from "./partitions.ts";
 import type { Sample } from "./sample.ts";
 
 /** etcd's limit for a transaction. */
@@ -127,7 +127,7 @@ export class SharedPoll {
   }
 
   #wasEmpty(consumer: IdleConsumer): boolean {
-    return this.#emptyAt.has(consumer) && consumer.partitions.areMembersWatched && !this.#isDue(consumer);
+    return this.#emptyAt.has(consumer) && consumer.partitions.fleet.isWatched && !this.#isDue(consumer);
   }
 
   #isDue({ partitions: { firstDue } }: IdleConsumer): boolean {
@@ -191,7 +191,7 @@ export class SharedPoll {
       sampled: samples[at]?.reads ?? [],
       counts: censusReads(layout),
       delayed: getPrefixOp(layout.allDelayed, FIRST_KEY),
-      registered: partitions.areMembersWatched ? [] : [getPrefixOp(layout.consumers)],
+      registered: partitions.fleet.isWatched ? [] : [getPrefixOp(layout.consumers)],
     }));
     const { queues, revision } = await readNamed(this.#store, { queues: reads }, CALL);
     for (const [at, { counts, delayed, registered, sampled }] of queues.entries()) {
@@ -199,7 +199,7 @@ export class SharedPoll {
       const consumer = consumers[at] as IdleConsumer;
       const { layout, partitions } = consumer;
       const [due = null] = delayed.kvs.map(({ key }) => layout.dueOf(key));
-      const isAssigned = registered.every(({ kvs }) => partitions.isAssignedTo(membersOf(layout, kvs)));
+      const isAssigned = registered.every(({ kvs }) => partitions.fleet.matches(kvs));
       if (due !== partitions.firstDue || this.#isDue(consumer) || !isAssigned) this.#wake(consumer);
       else if (isEmpty(counts)) {
         this.#emptyAt.set(consumer, revision);

@@ -3,16 +3,16 @@
  * for the key reads at once. The others are standbys, which read only if the watch shows no admission in time.
  *
  *     event ─▶ first rank, or taking over ──────────────────────────────────────────▶ check
- *           └▶ standby ─(STANDBY_MS)─▶ capacity is still unused ────────────────────▶ check, and take over if it admits
+ *           └▶ standby ─(its delay)──▶ capacity is still unused ────────────────────▶ check, and take over if it admits
  *                                   └▶ the key is full, and a new task may be urgent ▶ check, later if the worker is idle
  *
  * Ranks are hints. Any number of workers may check a key at once, as those of earlier releases do.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
+import { ADMITTERS, type FleetView } from "../../queue/fleet/fleet-view.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { ADMITTERS } from "./admitters.ts";
 
 /** The pause after a check, in which the events of its write arrive. Slots that are freed meanwhile share the next one. */
 const PAUSE_MS = 2;
@@ -20,7 +20,6 @@ const PAUSE_MS = 2;
 const STARTUP_MS = 50;
 /** Separates workers that check the same key. */
 const JITTER_MS = 8;
-const STANDBY_MS = 50;
 /** How long a standby checks every key without waiting, after the first-ranked worker has failed to admit a task. */
 const TAKEOVER_MS = 2_000;
 /** A worker with a free handler would have claimed any task that can be preempted, unless the type is paused. */
@@ -42,7 +41,7 @@ export interface Backlog {
 }
 
 export interface WorkerStatus {
-  rankFor(limitKey: ByteString): number;
+  readonly fleet: FleetView;
   hasFreeHandler(): boolean;
 }
 
@@ -93,7 +92,7 @@ export class AdmissionScheduler {
   #dispatch(): void {
     for (const limitKey of this.#changed) {
       const isUrgent = this.backlogs.get(limitKey)?.isUrgent === true;
-      const isActive = this.isTakingOver || this.#worker.rankFor(limitKey) < (isUrgent ? ADMITTERS : 1);
+      const isActive = this.isTakingOver || this.#worker.fleet.admissionRankFor(limitKey) < (isUrgent ? ADMITTERS : 1);
       this.#changed.delete(limitKey);
       (isActive ? this.#checks : this.#standby).notify(limitKey);
     }
@@ -119,7 +118,7 @@ export class AdmissionScheduler {
   async #check(limitKey: ByteString, ctx: OperationContext): Promise<boolean> {
     const { clock, random } = this.#store;
     if (this.#expected(limitKey) === null) return false;
-    const isAlone = clock.now() - this.#startedAt >= STARTUP_MS && this.#worker.rankFor(limitKey) === 0;
+    const isAlone = clock.now() - this.#startedAt >= STARTUP_MS && this.#worker.fleet.admissionRankFor(limitKey) === 0;
     if (!isAlone && this.backlogs.get(limitKey)?.isUrgent === false) await ctx.sleep(random.uint32() % JITTER_MS);
     const backlog = this.backlogs.get(limitKey);
     if (backlog === undefined || this.#expected(limitKey) === null) return false;
@@ -138,10 +137,10 @@ export class AdmissionScheduler {
     const [backlog, expected] = [this.backlogs.get(limitKey), this.#expected(limitKey)];
     if (backlog === undefined || expected === null) return false;
     const { admissions } = backlog;
-    const rank = this.#worker.rankFor(limitKey);
+    const rank = this.#worker.fleet.admissionRankFor(limitKey);
     // Later ranks wait longer, in groups that double in size, and only for a key that has nothing left to claim.
     if (rank >= ADMITTERS && this.#limiter.hasTickets(limitKey)) return false;
-    if (!this.isTakingOver) await ctx.sleep((STANDBY_MS * (1 + Math.floor(Math.log2(Math.max(2, rank))))) / 2);
+    if (!this.isTakingOver) await ctx.sleep(this.#worker.fleet.delayFor("admit", limitKey));
     if (rank >= ADMITTERS && backlog.admissions > admissions) return true;
     const [admitted, left] = [backlog.admissions - admissions, this.#expected(limitKey)];
     if (left === null || this.backlogs.get(limitKey) !== backlog) return true;

@@ -43,9 +43,11 @@ import { decodeLenient } from "../../queue/store/envelope.ts";
 import { messageIdOf } from "../../queue/store/layout.ts";
 import type { MessageLocation } from "../../queue/store/new-message.ts";
 import { decodeSlot, fieldsOf, locationOf, taskIdOf } from "../state/format.ts";
+import type { Signal } from "../state/keys.ts";
 import { fittingPrefix } from "../state/record.ts";
 import { taskAt } from "../state/stage.ts";
 import { requestOf } from "../state/transitions.ts";
+import type { Section, Service } from "../store/service.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { AdmissionScheduler, type Backlog, type CheckResult, type WorkerStatus } from "./admission-scheduler.ts";
@@ -83,7 +85,8 @@ interface KeyState extends LimitsSnapshot {
   readonly window: RateWindow;
 }
 
-export class KeyLimiter {
+export class KeyLimiter implements Service {
+  readonly section: Section = "limits";
   readonly #typeContext: TaskTypeContext;
   readonly #overrides: OverrideView;
   readonly #scheduler: AdmissionScheduler;
@@ -111,6 +114,15 @@ export class KeyLimiter {
     tickets.onLow = (limitKey): void => this.#scheduler.notify(limitKey);
   }
 
+  onEvent(signal: Signal, kv: KeyValue, exists: boolean): void {
+    if (signal.type === "ticket") this.onTicket(signal.limitKey, kv, exists);
+    else if (signal.type === "override") this.#scheduler.notify(signal.part);
+    if (signal.type !== "key") return;
+    if (signal.kind === "n") this.#onMarker(signal.part, exists);
+    else if (signal.kind === "l") this.#onSlot(signal.part, kv, exists);
+    else this.#onWindow(signal.part, kv, exists);
+  }
+
   /** Called when a ticket is written or deleted. */
   onTicket(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
     const location = exists ? decodeSlot(kv) : null;
@@ -120,7 +132,7 @@ export class KeyLimiter {
   }
 
   /** Called when a key's backlog marker is written or deleted. */
-  onMarker(limitKey: ByteString, exists: boolean): void {
+  #onMarker(limitKey: ByteString, exists: boolean): void {
     const { backlogs } = this.#scheduler;
     if (!exists) return void backlogs.delete(limitKey);
     // Every admitter checks a new key at once if fast handlers could otherwise run many tasks of other keys first.
@@ -138,19 +150,14 @@ export class KeyLimiter {
     this.#scheduler.notify(limitKey);
   }
 
-  /** Called when a key's limits change. */
-  onLimits(limitKey: ByteString): void {
-    this.#scheduler.notify(limitKey);
-  }
-
   /** Called when a key's rate window is written or deleted. */
-  onWindow(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
+  #onWindow(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
     this.#usage.setWindow(limitKey, exists ? kv : undefined);
     this.#scheduler.notify(limitKey);
   }
 
   /** Called when a slot is written or deleted. */
-  onSlot(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
+  #onSlot(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
     const priority = exists ? decodeSlot(kv)?.priority : undefined;
     if (exists) this.#usage.setSlot(limitKey, kv, priority);
     else this.#usage.deleteSlot(limitKey, kv.key);

@@ -14,9 +14,11 @@ import { decodeLenient } from "../../queue/store/envelope.ts";
 import { messageIdOf } from "../../queue/store/layout.ts";
 import type { Change } from "../state/events.ts";
 import { fieldsOf, locationOf } from "../state/format.ts";
+import type { Signal } from "../state/keys.ts";
 import { fittingPrefix } from "../state/record.ts";
 import { taskAt } from "../state/stage.ts";
 import { CheckLoop } from "../store/check-loop.ts";
+import type { Section, Service } from "../store/service.ts";
 import { changeOf, commit } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
@@ -28,7 +30,8 @@ const HORIZON_MS = 1_000;
 /** The pause after a check. Without it, every worker would make a request for each submission. */
 const CHECK_INTERVAL_MS = 50;
 
-export class KeyedPromoter {
+export class KeyedPromoter implements Service {
+  readonly section: Section = "limits";
   readonly #typeContext: TaskTypeContext;
   readonly #loop: CheckLoop;
   #isSuspended = false;
@@ -39,13 +42,17 @@ export class KeyedPromoter {
     this.#loop = new CheckLoop(typeContext, "release delayed tasks", (_, ctx) => this.#promote(ctx));
   }
 
+  onEvent({ type }: Signal): void {
+    if (type === "delay") this.#notify();
+  }
+
   /** Schedules a check for due tasks. */
-  notify(): void {
+  #notify(): void {
     this.#isSuspended = false;
     this.#loop.notify("");
   }
 
-  /** Makes no more checks until the next `notify`. */
+  /** Makes no more checks until the next event. */
   suspend(): void {
     this.#isSuspended = true;
     this.#timer?.scheduled.cancel();
@@ -104,7 +111,7 @@ export class KeyedPromoter {
     this.#timer?.scheduled.cancel();
     const scheduled = clock.after(delayMs, () => {
       this.#timer = null;
-      this.notify();
+      this.#notify();
     });
     const timer = { scheduled, dueMs: clock.wallClock() + delayMs };
     scheduled.deferrable?.({ unchangedMs: 0, withinMs: untilDueMs, onDeferred: (ms) => (timer.dueMs += ms) });

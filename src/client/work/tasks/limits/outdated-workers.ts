@@ -43,3 +43,13 @@ export function warnIfIgnored(
   const which = others.length === 0 ? first : `${first}, and ${others.length} more`;
   logOf(store.clock).warnOnce(`${subject} (${which}); upgrade or stop it`, "QUORATE_OLD_WORKER", subject);
 }
+
+/** Reports a worker of version 0.1, which misreads tasks that use codecs, steps, or a delay with dependencies. */
+export function warnIfUnregistered({ store, type }: TaskTypeContext, registry: Results<RegistryReads>): void {
+  const registered = new Set(registry.registrations.kvs.map(({ lease }) => lease));
+  const old = registry.consumers.kvs.find(({ lease }) => !registered.has(lease));
+  if (old === undefined) return;
+  const subject = `task ${JSON.stringify(type)} has a worker of version 0.1`;
+  const message = `${subject} (session ${old.lease.toString(16)}), which can run tasks wrongly; upgrade or stop it`;
+  logOf(store.clock).warnOnce(message, "QUORATE_OLD_WORKER", subject);
+}

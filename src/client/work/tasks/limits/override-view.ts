@@ -9,10 +9,11 @@ import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.t
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { deleteOp } from "../../../kv/requests.ts";
-import { encodeLimitKey } from "../state/keys.ts";
+import { encodeLimitKey, type Signal } from "../state/keys.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { KeyLimits } from "../store/options.ts";
 import { decodeOverride, isReadable } from "../store/override-format.ts";
+import type { Section, Service } from "../store/service.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { type EffectiveLimits, isOverrideUnchanged, withOverride } from "./overrides.ts";
 
@@ -25,11 +26,10 @@ export interface LimitsSnapshot {
   readonly unchanged: readonly Compare[];
 }
 
-export class OverrideView {
+export class OverrideView implements Service {
+  readonly section: Section = "overrides";
   /** False while the control keys are being listed, when any key may have an override. */
   isComplete = false;
-  /** Called when the type gets its first override. */
-  onFirst: (() => void) | undefined;
   /** Called when a key is paused, but not when its pause is extended. */
   onPause: (() => void) | undefined;
   /** Called when the worker has claimed a task of a paused key. */
@@ -76,14 +76,17 @@ export class OverrideView {
     return { limits: withOverride(this.#defaults, kvs), unchanged };
   }
 
-  /** Called when a field of an override is written or deleted. */
-  onField(limitKey: ByteString, kv: KeyValue, exists: boolean): void {
-    const { isEmpty } = this;
+  onScanned(): void {
+    this.isComplete = true;
+  }
+
+  onEvent(signal: Signal, kv: KeyValue, exists: boolean): void {
+    if (signal.type !== "override") return;
+    const limitKey = signal.part;
     const kvs = [...this.fieldsOf(limitKey).filter(({ key }) => key !== kv.key), ...(exists ? [kv] : [])];
     if (kvs.length === 0) this.#stored.delete(limitKey);
     else this.#stored.set(limitKey, kvs);
     if (exists && !isReadable(kv)) this.#loop.warn(malformed(kv.key), "it is ignored until setLimits() replaces it");
-    if (exists && isEmpty) this.onFirst?.();
     if (decodeOverride(kvs).pausedUntil === undefined) this.#paused.delete(limitKey);
     else if (!this.#paused.has(limitKey)) {
       this.#paused.add(limitKey);

@@ -11,6 +11,8 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { readKeys } from "../../../kv/multi-read.ts";
 import { comparison, prefixRange } from "../../../kv/requests.ts";
 import { type ConditionalWrite, commitAll } from "../../bulk.ts";
+import { DELAYS } from "../../queue/fleet/delays.ts";
+import type { FleetView } from "../../queue/fleet/fleet-view.ts";
 import { decodeLenient } from "../../queue/store/envelope.ts";
 import { messageIdOf } from "../../queue/store/layout.ts";
 import { scanRange } from "../listing/record-scan.ts";
@@ -19,6 +21,7 @@ import { encodeLimitKey } from "../state/keys.ts";
 import type { OpenRecord } from "../state/record.ts";
 import { taskAt } from "../state/stage.ts";
 import { CheckLoop } from "../store/check-loop.ts";
+import type { Service } from "../store/service.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { OverrideView } from "./override-view.ts";
@@ -27,23 +30,21 @@ import type { OverrideView } from "./override-view.ts";
 const PAGE_SIZE = 56;
 /** Lets a starting worker learn its rank, and pauses that are set together share a search. */
 const START_DELAY_MS = 100;
-/** For each rank, how many paused tasks a worker returns one by one before it searches. */
-const RETURNS_PER_RANK = 64;
 /** After a search, the worker rests for this multiple of the time that it spent on pages without a paused task. */
 const REST_FACTOR = 10;
 
-export class PausedKeys {
+export class PausedKeys implements Service {
   readonly #typeContext: TaskTypeContext;
   readonly #overrides: OverrideView;
-  readonly #rank: () => number;
+  readonly #fleet: FleetView;
   readonly #loop: CheckLoop;
   #returned = 0;
   #hasNewPause = false;
 
-  constructor(typeContext: TaskTypeContext, overrides: OverrideView, rank: () => number) {
+  constructor(typeContext: TaskTypeContext, overrides: OverrideView, fleet: FleetView) {
     this.#typeContext = typeContext;
     this.#overrides = overrides;
-    this.#rank = rank;
+    this.#fleet = fleet;
     this.#loop = new CheckLoop(typeContext, "set the tasks of paused keys aside", (_, ctx) => this.#search(ctx));
     overrides.onPause = (): void => {
       this.#hasNewPause = true;
@@ -51,7 +52,7 @@ export class PausedKeys {
       this.#loop.notify("");
     };
     overrides.onPausedTask = (): void => {
-      if (++this.#returned % RETURNS_PER_RANK === 0) this.#loop.notify("");
+      if (++this.#returned % DELAYS.searchPaused(0) === 0) this.#loop.notify("");
     };
   }
 
@@ -62,8 +63,8 @@ export class PausedKeys {
   async #search(ctx: OperationContext): Promise<boolean> {
     const { store, keys } = this.#typeContext;
     await ctx.sleep(START_DELAY_MS, { background: true });
-    const rank = this.#rank();
-    const isNeeded = (rank === 0 && this.#hasNewPause) || this.#returned >= (rank + 1) * RETURNS_PER_RANK;
+    const isFirst = this.#hasNewPause && this.#fleet.rankFor("paused") === 0;
+    const isNeeded = isFirst || this.#returned >= this.#fleet.delayFor("searchPaused", "paused");
     this.#hasNewPause = false;
     if (!isNeeded) return false;
     const pages = scanRange(store, prefixRange(keys.readyMessages), { maxPage: PAGE_SIZE }, () => ctx.callOptions());

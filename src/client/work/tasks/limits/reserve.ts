@@ -1,6 +1,6 @@
 /**
- * Decides whether a worker in reserve (`admitters.ts`) watches the keys that change with every keyed task: backlog
- * markers, slots, rate windows and tickets. While it is passive, its scans and polls read a sample of them instead.
+ * Decides whether a worker in reserve (`FleetView.isInReserve`) watches the keys that change with every keyed task:
+ * backlog markers, slots, rate windows and tickets. While it is passive, its scans and polls read a sample of them instead.
  *
  *     watching ──(in reserve, and few tickets for a while)──────────────────────────────────────────▶ passive
  *              ◀─(becomes an admitter; many tickets; a task that nobody admits or releases in time)──
@@ -12,10 +12,13 @@ import { getPrefixOp } from "../../../kv/multi-read.ts";
 import { encodeKeyTime } from "../../../kv/ordered-ids.ts";
 import { getOp, prefixEnd } from "../../../kv/requests.ts";
 import { MAX_RANKED_TICKETS, type Tickets } from "../../queue/claims/tickets.ts";
+import { RESERVE_GRACE_MS } from "../../queue/fleet/delays.ts";
+import type { FleetView } from "../../queue/fleet/fleet-view.ts";
 import type { Sample } from "../../queue/fleet/sample.ts";
+import type { Signal } from "../state/keys.ts";
 import { CheckLoop } from "../store/check-loop.ts";
+import { isLimit, type Service } from "../store/service.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import type { Admitters } from "./admitters.ts";
 import type { KeyLimiter } from "./key-limiter.ts";
 
 /** How long the watch must be needless before it ends. It is longer after the first time, because a return reads all keys. */
@@ -28,8 +31,6 @@ const SAMPLE_INTERVAL_MS = 100;
 const SAMPLED_MARKERS = 8;
 /** The average time between the whole reserve's reads of sampled backlogs, at least. */
 const AUDIT_INTERVAL_MS = 250;
-/** By this time, an admitter or its standbys would have moved a task. */
-const STALLED_MS = 100;
 
 export interface LimitsWatch {
   stopLimits(): void;
@@ -38,13 +39,13 @@ export interface LimitsWatch {
 }
 
 interface Parts {
-  readonly admitters: Admitters;
+  readonly fleet: FleetView;
   readonly limiter: KeyLimiter;
   readonly tickets: Tickets | undefined;
   readonly watch: LimitsWatch;
 }
 
-export class Reserve {
+export class Reserve implements Service {
   readonly #typeContext: TaskTypeContext;
   readonly #parts: Parts;
   readonly #audits: CheckLoop;
@@ -63,7 +64,14 @@ export class Reserve {
     this.#typeContext = typeContext;
     this.#parts = parts;
     this.#audits = new CheckLoop(typeContext, "admit tasks that have a key", (key, ctx) => this.#audit(key, ctx));
-    parts.admitters.onChange = (): void => this.#update();
+  }
+
+  onFleetChange(): void {
+    this.#update();
+  }
+
+  onEvent(signal: Signal): void {
+    if (isLimit(signal)) this.onUse();
   }
 
   /** Called if the type has per-key limits, and after each event that concerns them. */
@@ -89,7 +97,7 @@ export class Reserve {
       this.#nextSampleAt = store.clock.now() + SAMPLE_INTERVAL_MS;
       const markers = keys.backlogMarker("");
       const from = this.#cursor === undefined ? markers : `${this.#cursor}\0`;
-      const overdue = `${keys.allDelayedKeyed}${encodeKeyTime(Math.max(0, store.clock.wallClock() - STALLED_MS))}`;
+      const overdue = `${keys.allDelayedKeyed}${encodeKeyTime(Math.max(0, store.clock.wallClock() - RESERVE_GRACE_MS))}`;
       reads.push(
         getOp(from, { rangeEnd: prefixEnd(markers), keysOnly: true, limit: SAMPLED_MARKERS, maxCount: 0 }),
         getOp(keys.allDelayedKeyed, { rangeEnd: overdue, keysOnly: true, limit: 1, maxCount: 0 }),
@@ -110,8 +118,8 @@ export class Reserve {
 
   #update(): void {
     if (this.#state === "unused" || this.#state === "closed") return;
-    const { admitters, tickets } = this.#parts;
-    if (!admitters.isInReserve || (tickets?.size ?? 0) > MAX_RANKED_TICKETS) {
+    const { fleet, tickets } = this.#parts;
+    if (!fleet.isInReserve || (tickets?.size ?? 0) > MAX_RANKED_TICKETS) {
       this.#timer?.cancel();
       this.#timer = undefined;
       this.#watch();
@@ -123,9 +131,9 @@ export class Reserve {
   }
 
   #onCalm(): void {
-    const { admitters, limiter, tickets, watch } = this.#parts;
+    const { fleet, limiter, tickets, watch } = this.#parts;
     this.#timer = undefined;
-    const isNeeded = !admitters.isInReserve || limiter.isTakingOver || this.#loading !== undefined;
+    const isNeeded = !fleet.isInReserve || limiter.isTakingOver || this.#loading !== undefined;
     if (isNeeded) return this.#update();
     if (!this.#wasPassive && this.#typeContext.store.clock.now() - this.#usedAt > MAX_SPLIT_AGE_MS) return;
     this.#state = "passive";
@@ -165,13 +173,13 @@ export class Reserve {
   #onMarkers(kvs: readonly KeyValue[]): void {
     if (this.#state !== "passive") return;
     const { keys, store } = this.#typeContext;
-    const { admitters, limiter } = this.#parts;
+    const { fleet, limiter } = this.#parts;
     this.#cursor = kvs.length === SAMPLED_MARKERS ? kvs.at(-1)?.key : undefined;
     for (const { key } of kvs) {
       const limitKey = key.slice(keys.backlogMarker("").length);
       if (limiter.isPaused(limitKey)) continue;
       // Random, so that the workers do not all pause at the same time.
-      this.#nextSampleAt = store.clock.now() + (store.random.uint32() % (2 * AUDIT_INTERVAL_MS)) * admitters.fleetSize;
+      this.#nextSampleAt = store.clock.now() + (store.random.uint32() % (2 * AUDIT_INTERVAL_MS)) * fleet.members.length;
       this.#audits.notify(limitKey);
     }
   }
@@ -181,7 +189,7 @@ export class Reserve {
     const { limiter } = this.#parts;
     const first = await limiter.nextAdmissible(limitKey, ctx);
     if (first === undefined) return false;
-    await ctx.sleep(STALLED_MS);
+    await ctx.sleep(RESERVE_GRACE_MS);
     if (this.#state !== "passive") return false;
     const second = await limiter.nextAdmissible(limitKey, ctx);
     if (second?.key === first.key && second.modRevision === first.modRevision) {

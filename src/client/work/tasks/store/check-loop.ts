@@ -9,6 +9,7 @@ import { progressOf } from "../../../connection/progress-monitor.ts";
 import { isReportedByStore } from "../../../connection/remote/stall-reporter.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import { clientClosed } from "../../../session/errors.ts";
 import { isPermanentError } from "../state/errors.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -23,13 +24,14 @@ export class CheckLoop {
   readonly #typeContext: TaskTypeContext;
   readonly #action: string;
   readonly #check: Check;
-  readonly #closing = new AbortController();
+  /** One for each runner. An idle loop has nothing to abort. */
+  readonly #contexts: OperationContext[] = [];
+  #isClosed = false;
   /** The running and queued checks. The value is true if the check must run (again). */
   readonly #pending = new Map<string, boolean>();
   /** A FIFO queue of names: `#next` holds the oldest ones, in reverse order. */
   #queued: string[] = [];
   #next: string[] = [];
-  #runners = 0;
 
   /** @param action completes the warning "its worker cannot ..." */
   constructor(typeContext: TaskTypeContext, action: string, check: Check) {
@@ -39,16 +41,17 @@ export class CheckLoop {
   }
 
   notify(name: string): void {
-    if (this.#closing.signal.aborted) return;
+    if (this.#isClosed) return;
     const isPending = this.#pending.has(name);
     this.#pending.set(name, true);
     if (isPending) return;
     this.#queued.push(name);
-    if (this.#runners < MAX_CONCURRENT_CHECKS) void outsideTrace(() => this.#run());
+    if (this.#contexts.length < MAX_CONCURRENT_CHECKS) void outsideTrace(() => this.#run());
   }
 
   close(): void {
-    this.#closing.abort();
+    this.#isClosed = true;
+    for (const ctx of this.#contexts) ctx.cancel(clientClosed());
   }
 
   /** Reports, once for each advice, that the worker cannot do this loop's work. */
@@ -64,14 +67,14 @@ export class CheckLoop {
   }
 
   async #run(): Promise<void> {
-    this.#runners += 1;
-    using ctx = new OperationContext(this.#typeContext.store.clock, { signal: this.#closing.signal });
+    using ctx = new OperationContext(this.#typeContext.store.clock);
+    this.#contexts.push(ctx);
     for (let name = this.#dequeue(); name !== undefined && !ctx.isDone; name = this.#dequeue()) {
       const isAgain = await this.#checkWithRetries(name, ctx);
       if (isAgain || this.#pending.get(name) === true) this.#queued.push(name);
       else this.#pending.delete(name);
     }
-    this.#runners -= 1;
+    this.#contexts.splice(this.#contexts.indexOf(ctx), 1);
   }
 
   #dequeue(): string | undefined {

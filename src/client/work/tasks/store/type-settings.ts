@@ -95,9 +95,17 @@ export function encodeSettings(settings: Settings): string {
   return JSON.stringify({ version: VERSION, ...Object.fromEntries(changed) });
 }
 
+/** Most workers of most types have the same settings. */
+let lastDecoded: { readonly text: string; readonly settings: Settings | null } | undefined;
+
 /** Returns all settings, or null if the text is absent, damaged or of a later version. */
 export function decodeSettings(text: string | undefined): Settings | null {
   if (text === undefined) return null;
+  if (lastDecoded?.text !== text) lastDecoded = { text, settings: parseSettings(text) };
+  return lastDecoded.settings;
+}
+
+function parseSettings(text: string): Settings | null {
   try {
     const stored: Record<string, unknown> = { ...DEFAULT_SETTINGS, ...JSON.parse(text) };
     if (stored["version"] !== VERSION || !OPTIONS.every((option) => isValid(option, stored[option]))) return null;

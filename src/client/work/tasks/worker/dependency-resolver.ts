@@ -12,21 +12,21 @@ import type { Scheduled } from "../../../../environment.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
+import { TASK_STAGGER_MS } from "../../queue/fleet/delays.ts";
+import type { FleetView } from "../../queue/fleet/fleet-view.ts";
 import { LOWEST_PRIORITY } from "../../queue/store/layout.ts";
 import { unblock } from "../changes/unblock.ts";
 import { isPermanentError } from "../state/errors.ts";
 import { decodeBlocked } from "../state/format.ts";
+import type { Signal } from "../state/keys.ts";
 import type { FinishedRecord, TaskReference } from "../state/record.ts";
 import type { StoredText } from "../state/stored-text.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { CompletionWatcher, Waiter } from "../store/completion-watcher.ts";
 import { failureReason, readRecords } from "../store/dependencies.ts";
+import type { Section, Service } from "../store/service.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
-/** Delay per rank before a worker releases a task, which lets the workers ranked before it go first. */
-const DELAY_PER_RANK_MS = 100;
-/** Caps the rank, so that the delays stay bounded however many workers there are. */
-const MAX_RANK = 10;
 /** Delay before a dependency is awaited again after its watch has failed. */
 const RETRY_MS = 5_000;
 const BATCH_SIZE = 64;
@@ -75,9 +75,10 @@ class Dependency implements Waiter, TaskReference {
   }
 }
 
-export class DependencyResolver {
+export class DependencyResolver implements Service {
+  readonly section: Section = "dependencies";
   readonly #typeContext: TaskTypeContext;
-  readonly #rankOf: (id: string) => number;
+  readonly #fleet: FleetView;
   readonly #onFailed: (id: string, reason: string) => void;
   readonly #loop: CheckLoop;
   readonly #tasks = new Map<string, BlockedTask>();
@@ -87,21 +88,22 @@ export class DependencyResolver {
   /** The ready tasks of each priority. */
   readonly #ready = Array.from({ length: LOWEST_PRIORITY + 1 }, () => new Set<BlockedTask>());
 
-  /** @param rankOf returns how many other workers rank before this one for a task */
-  constructor(
-    typeContext: TaskTypeContext,
-    rankOf: (id: string) => number,
-    onFailed: (id: string, reason: string) => void,
-  ) {
+  constructor(typeContext: TaskTypeContext, fleet: FleetView, onFailed: (id: string, reason: string) => void) {
     this.#onFailed = onFailed;
     this.#typeContext = typeContext;
-    this.#rankOf = rankOf;
+    this.#fleet = fleet;
     this.#loop = new CheckLoop(typeContext, "release tasks that have dependencies", (_, ctx) => this.#release(ctx));
   }
 
+  onEvent(signal: Signal, kv: KeyValue, exists: boolean): void {
+    if (signal.type !== "blocked") return;
+    if (exists) this.#onBlocked(signal.id, kv);
+    else this.#onUnblocked(signal.id);
+  }
+
   /** Starts monitoring a task that is waiting for its dependencies. */
-  onBlocked(id: string, kv: KeyValue): void {
-    this.onUnblocked(id);
+  #onBlocked(id: string, kv: KeyValue): void {
+    this.#onUnblocked(id);
     try {
       const { after, join, priority } = decodeBlocked(kv.key, kv.value);
       const task: BlockedTask = {
@@ -126,7 +128,7 @@ export class DependencyResolver {
   }
 
   /** Stops monitoring a task that was released or has finished. */
-  onUnblocked(id: string): void {
+  #onUnblocked(id: string): void {
     const task = this.#tasks.get(id);
     if (task === undefined) return;
     this.#tasks.delete(id);
@@ -137,7 +139,7 @@ export class DependencyResolver {
 
   /** Stops monitoring all tasks. */
   reset(): void {
-    for (const id of this.#tasks.keys()) this.onUnblocked(id);
+    for (const id of this.#tasks.keys()) this.#onUnblocked(id);
   }
 
   close(): void {
@@ -165,7 +167,7 @@ export class DependencyResolver {
   }
 
   #onDecided(task: BlockedTask): void {
-    this.#makeReadyIn(Math.min(this.#rankOf(task.id), MAX_RANK) * DELAY_PER_RANK_MS, task);
+    this.#makeReadyIn(this.#fleet.delayFor("release", task.id), task);
   }
 
   #makeReadyIn(delayMs: number, task: BlockedTask): void {
@@ -175,7 +177,7 @@ export class DependencyResolver {
     }
     const { clock } = this.#typeContext.store;
     this.#standby.set(task, clock.now() + delayMs);
-    this.#standbyTimer ??= clock.after(DELAY_PER_RANK_MS, () => this.#checkStandby());
+    this.#standbyTimer ??= clock.after(TASK_STAGGER_MS, () => this.#checkStandby());
   }
 
   #checkStandby(): void {
@@ -186,7 +188,7 @@ export class DependencyResolver {
       this.#standby.delete(task);
       this.#makeReadyIn(0, task);
     }
-    this.#standbyTimer = this.#standby.size === 0 ? null : clock.after(DELAY_PER_RANK_MS, () => this.#checkStandby());
+    this.#standbyTimer = this.#standby.size === 0 ? null : clock.after(TASK_STAGGER_MS, () => this.#checkStandby());
   }
 
   #readyFor({ priority }: BlockedTask): Set<BlockedTask> {
@@ -237,7 +239,7 @@ export class DependencyResolver {
 
   #abandon({ id }: BlockedTask, error: unknown): void {
     this.#loop.warn(error);
-    this.onUnblocked(id);
+    this.#onUnblocked(id);
   }
 }
 

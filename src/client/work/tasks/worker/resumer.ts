@@ -15,23 +15,23 @@ import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { comparison, deletePrefixOp, isAbsent, rangeRequest } from "../../../kv/requests.ts";
+import type { FleetView } from "../../queue/fleet/fleet-view.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { completeRewind, REWIND_GRACE_MS } from "../changes/rewind-journal.ts";
 import { keysOf } from "../state/child-outcome.ts";
 import type { Change } from "../state/events.ts";
+import type { Signal } from "../state/keys.ts";
 import { MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
 import { absentTask, type StoredTask } from "../state/stage.ts";
 import { discardOps, lateMessagesOp } from "../state/step-archive.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import { arrivalTime, awaitedNotices, type StoredNotice, wakingNotice } from "../store/current-waits.ts";
 import { keepLateOutcomes } from "../store/late-outcomes.ts";
+import type { Section, Service } from "../store/service.ts";
 import { changeOf, commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { readLateMessages, warnUnreceived } from "../store/unreceived.ts";
 
-/** Workers act this far apart, in the order of their rank for the task. */
-const STAGGER_MS = 100;
-const MAX_STAGGER_MS = 1_000;
 /** How long these are left to the client that has begun them. */
 const CANCELLATION_GRACE_MS = 2_000;
 const MAX_CANCELLATION_GRACE_MS = 60_000;
@@ -46,21 +46,24 @@ interface Notice extends StoredNotice {
   timer: Scheduled | null;
 }
 
-export class Resumer {
+export class Resumer implements Service {
+  readonly section: Section = "notices";
   readonly #typeContext: TaskTypeContext;
-  readonly #rankFor: (id: string) => number;
+  readonly #fleet: FleetView;
   readonly #loop: CheckLoop;
   /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
   readonly #notices = new Map<string, Map<ByteString, Notice>>();
   readonly #laterChecks = new Map<string, Scheduled>();
 
-  constructor(typeContext: TaskTypeContext, rankFor: (id: string) => number) {
+  constructor(typeContext: TaskTypeContext, fleet: FleetView) {
     this.#typeContext = typeContext;
-    this.#rankFor = rankFor;
+    this.#fleet = fleet;
     this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
   }
 
-  onNotice(id: string, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
+  onEvent(signal: Signal, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
+    if (signal.type !== "notice" && signal.type !== "cancellation") return;
+    const { id } = signal;
     const { keys } = this.#typeContext;
     const notices = this.#notices.get(id) ?? new Map<ByteString, Notice>();
     const writerGraceMs =
@@ -80,7 +83,7 @@ export class Resumer {
   }
 
   #schedule(id: string, notice: Notice): void {
-    const delayMs = notice.graceMs + Math.min(MAX_STAGGER_MS, STAGGER_MS * this.#rankFor(id));
+    const delayMs = notice.graceMs + this.#fleet.delayFor("resume", id);
     if (delayMs === 0) return this.#loop.notify(id);
     notice.timer = this.#typeContext.store.clock.after(delayMs, () => {
       notice.timer = null;

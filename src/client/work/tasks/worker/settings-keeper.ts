@@ -9,6 +9,7 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { decodeRegistration } from "../../workers.ts";
 import { replaceSettings } from "../state/replacements.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import {
@@ -46,6 +47,10 @@ export class SettingsKeeper {
   /** Whether the workers were the same for so long that any difference has been reported. */
   get isSettled(): boolean {
     return this.#typeContext.store.clock.now() - this.#changedAt >= SETTLED_MS;
+  }
+
+  agreesWith(registration: KeyValue | undefined): boolean {
+    return decodeRegistration(registration).settings === this.#encoded;
   }
 
   /** Takes the registrations that were just read with the record. Returns true if both must be read again. */

@@ -14,13 +14,14 @@ import type { HandlerPool } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { allowAssignment } from "../../added-members.ts";
 import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
-import { type BatchSettings, batchSettings } from "../../batches/options.ts";
+import { type BatchOptions, type BatchSettings, batchSettings } from "../../batches/options.ts";
 import { batchLoop } from "../../batches/run-batches.ts";
 import { prefetchCount, shutdownPolicy } from "../../option-rules.ts";
 import type { Outage } from "../../outage/outage.ts";
 import { AdaptivePrefetch } from "../../queue/delivery/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { Settlements } from "../../settlements.ts";
+import { type SharedLimit, sharedLimitOption } from "../../shared-limit.ts";
 import { monitorDrain } from "../../wait-causes.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
 import type { Job } from "../state/record.ts";
@@ -64,9 +65,14 @@ export interface TaskWorkerOptions {
    * for it; default false. This lowers the latency, but other workers get fewer of this client's tasks.
    */
   readonly eagerStart?: boolean;
+  /** A limit on running tasks that this worker shares with others of its process, of any type. It turns off `eagerStart`. */
+  readonly sharedLimit?: SharedLimit;
   /** What a shutdown does to a running attempt; default: the type's `onShutdown`. */
   readonly onShutdown?: ShutdownPolicy;
 }
+
+/** Options of `workBatch`. */
+export interface TaskBatchOptions extends BatchOptions, Pick<TaskWorkerOptions, "sharedLimit"> {}
 
 export const WORKER: Spec<TaskWorkerOptions> = {
   concurrency: prefetchCount,
@@ -74,6 +80,7 @@ export const WORKER: Spec<TaskWorkerOptions> = {
   replace: addedLater(type.boolean),
   sharedStarts: addedLater(type.boolean),
   eagerStart: addedLater(type.boolean),
+  sharedLimit: sharedLimitOption,
   onShutdown: shutdownPolicy,
 };
 
@@ -109,9 +116,13 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   }
 
   /** @internal Use `TaskType.work()` or `TaskDefinition.start()`. */
-  constructor(parts: TaskWorkerParts, handler: Handler | TaskBatching, { concurrency = 1 }: TaskWorkerOptions) {
+  constructor(
+    parts: TaskWorkerParts,
+    handler: Handler | TaskBatching,
+    { concurrency = 1, sharedLimit }: TaskWorkerOptions,
+  ) {
     this.#parts = parts;
-    this.#pool = { concurrency, type: parts.typeContext.type };
+    this.#pool = { concurrency, sharedLimit, type: parts.typeContext.type };
     const activity = new ActivityRecorder(parts.typeContext);
     this.#events = new WorkerEvents(parts.typeContext.store.clock, activity);
     // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
@@ -198,12 +209,13 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
    */
   setConcurrency(concurrency: number): void {
     concurrency = Number(prefetchCount(concurrency, "worker.setConcurrency", "concurrency"));
-    const { consumer, attempts } = this.#parts;
+    const { consumer, attempts, sharedSlots } = this.#parts;
     const batch = this.#batchSettings;
     const capacity =
       batch === null ? concurrency : batchSettings({ ...batch, concurrency }, { ...batch, attempts }).capacity;
     if (consumer.closing || concurrency === this.#pool.concurrency) return;
     this.#pool.concurrency = concurrency;
+    if (sharedSlots !== undefined) sharedSlots.concurrency = concurrency;
     this.#prefetch.configure({ concurrency, minPrefetch: concurrency });
     consumer.setCapacity(capacity);
     this.#prefetchCount = capacity;
@@ -312,7 +324,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   }
 
   async #run(handler: Handler, retire: () => boolean): Promise<void> {
-    const { consumer } = this.#parts;
+    const { consumer, sharedSlots } = this.#parts;
     const settlements = new Settlements(consumer);
     const buffer = consumer.unstarted();
     while (!retire()) {
@@ -324,7 +336,11 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
         continue;
       }
       const task = this.#taskOf(next, settlements);
-      if (task === null) continue;
+      sharedSlots?.start([next]);
+      if (task === null) {
+        sharedSlots?.end();
+        continue;
+      }
       const scope = { pool: this.#pool, taskId: next.value.id, isActive: true };
       task.callerScope = scope;
       task.slot = this.#slots?.enter(task);
@@ -336,6 +352,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       });
       scope.isActive = false;
       task.slot?.leave();
+      sharedSlots?.end();
       this.#busy -= 1;
       this.#checkPause();
     }
@@ -343,10 +360,10 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
   }
 
   #batchLoop(batching: TaskBatching, settlements: Settlements): (retire: () => boolean) => Promise<void> {
-    const { consumer } = this.#parts;
+    const { consumer, sharedSlots } = this.#parts;
     const parts = { ...batching, settlements, runner: this.#runner, pool: this.#pool };
     const split = new WeakMap<Delivery<Job>, ClaimedTask>();
-    return batchLoop(consumer.unstarted(), batching.settings, async (deliveries) => {
+    const run = async (deliveries: readonly Delivery<Job>[]): Promise<readonly Delivery<Job>[]> => {
       const tasks = deliveries.flatMap((each) => split.get(each) ?? this.#taskOf(each, settlements) ?? []);
       this.#busy += 1;
       try {
@@ -357,7 +374,8 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
         this.#busy -= 1;
         this.#checkPause();
       }
-    });
+    };
+    return batchLoop(consumer.unstarted(), batching.settings, run, sharedSlots);
   }
 
   /** Stops the worker, and returns null, if the message is not a task. */

@@ -15,6 +15,7 @@ import { listNames } from "../../../kv/list-names.ts";
 import { namePrefix, textOfPart } from "../../../kv/names.ts";
 import { prefixRange, rangeRequest } from "../../../kv/requests.ts";
 import { batchesOf } from "../../bulk.ts";
+import type { FleetView } from "../../queue/fleet/fleet-view.ts";
 import { hasEnded, removal } from "../changes/remove.ts";
 import { countTasks } from "../listing/counts.ts";
 import { recordPrefix, scanRange } from "../listing/record-scan.ts";
@@ -24,13 +25,12 @@ import type { TaskReference } from "../state/record.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import { readFinishedHistory } from "../store/history.ts";
 import type { KeepLatest } from "../store/options.ts";
+import type { Service } from "../store/service.ts";
 import { changeTasks, TASKS_PER_CHANGE, type TaskChange } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** The pause between rounds, and the least time for which a finished task is kept. */
 const ROUND_MS = 60_000;
-/** The other workers trim too, but rarely, because the first may lack the option. */
-const SKIPPED_ROUNDS_PER_RANK = 4;
 /** The most surplus tasks in memory. */
 const MAX_SURPLUS = 10_000;
 /** A list of dependencies can be large. */
@@ -38,24 +38,20 @@ const DEPENDANTS_PER_READ = 64;
 
 type Finished = readonly [id: string, revision: number];
 
-/**
- * Trims until `signal` is aborted.
- * @param rank returns how many other workers rank before this one
- */
+/** Trims until the service is closed, or the worker starts `draining`. */
 export function startTrimming(
   typeContext: TaskTypeContext,
   keep: KeepLatest,
-  rank: () => number,
-  signal: AbortSignal,
-): void {
-  if (signal.aborted) return;
+  fleet: FleetView,
+  draining: AbortSignal,
+): Service {
   const { store, keys } = typeContext;
   /** The store's revision at the end of the previous round. */
   let horizon = 0;
   let skipped = 0;
   let timer: Scheduled | undefined;
   const loop = new CheckLoop(typeContext, "delete the tasks beyond keepLatest", async (_, ctx) => {
-    if (horizon > 0 && skipped++ >= SKIPPED_ROUNDS_PER_RANK * rank()) {
+    if (horizon > 0 && skipped++ >= fleet.delayFor("trim", "keepLatest")) {
       await trim(typeContext, keep, horizon, ctx);
       skipped = 0;
     }
@@ -64,11 +60,13 @@ export function startTrimming(
     timer.deferrable?.({ unchangedMs: ROUND_MS });
     return false;
   });
-  signal.addEventListener("abort", () => {
+  const close = (): void => {
     loop.close();
     timer?.cancel();
-  });
-  loop.notify("");
+  };
+  draining.addEventListener("abort", close);
+  if (!draining.aborted) loop.notify("");
+  return { close };
 }
 
 async function trim(

@@ -1,0 +1,170 @@
+/**
+ * A consumer's view of all consumers of its queue, which have a key under `u/`, and of its rank among them.
+ *
+ *     by key (rendezvous hashing) ──▶ the owners of partitions and tickets, and who resumes, releases or trims a task
+ *     by owned partitions (`roster.ts`) ──▶ the deputies, and the tiers that they call
+ *     by the hash of the `u/` key ──▶ in a large fleet, the admitters of tasks with keys; the others are in reserve
+ *
+ * A task worker always watches `u/`. A queue's consumer reads it with each scan until it is part of a fleet.
+ * Ranks are hints, on which consumers may briefly disagree. `delays.ts` turns them into delays.
+ */
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import { clusterGeneration } from "../../../connection/cluster-change.ts";
+import type { Store } from "../../../connection/store.ts";
+import { listAndWatch } from "../../../kv/list-and-watch.ts";
+import { prefixRange } from "../../../kv/requests.ts";
+import { murmur3 } from "../../../placement/murmur3.ts";
+import { MAX_WEIGHT, type Placement, type PlacementNode } from "../../../placement/placement.ts";
+import { rendezvous } from "../../../placement/rendezvous.ts";
+import type { Layout } from "../store/layout.ts";
+import { DELAYS, type Duty } from "./delays.ts";
+import { Roster } from "./roster.ts";
+
+export const ADMITTERS = 4;
+/** The polls of the reserve detect that all admitters have failed, so a smaller one would take too long. */
+const MIN_RESERVE = 4;
+
+export class FleetView {
+  readonly roster: Roster = new Roster();
+  /** The ID of the latest registration, which changes with the session. Empty before the first. */
+  consumerId: ByteString = "";
+  /** Their weights are their prefetch counts. */
+  members: readonly PlacementNode[] = [];
+  /** Whether `watch` keeps the view current, so that scans need not read the consumers. */
+  isWatched = false;
+  readonly #store: Store;
+  readonly #layout: Layout;
+  readonly #listeners: ((now: number) => void)[] = [];
+  /** When `members` was read, by the watch or a registration. Either may be ahead. */
+  #readAt = { generation: 0, revision: 0 };
+  #placement: Placement | undefined;
+  #admitterIndex: number | undefined;
+
+  constructor(store: Store, layout: Layout) {
+    this.#store = store;
+    this.#layout = layout;
+  }
+
+  /** Calls `listener` after each registration of this consumer, and after each later change of the members. */
+  onChange(listener: (now: number) => void): void {
+    this.#listeners.push(listener);
+  }
+
+  /** Resolves when `signal` is aborted or the store is closed. */
+  async watch(signal: AbortSignal): Promise<void> {
+    this.isWatched = true;
+    const states = listAndWatch(this.#store, prefixRange(this.#layout.consumers), { signal });
+    let previous = 0;
+    for await (const { kvs, generation, revision } of states) {
+      // The watch's own revisions decrease only after a restore.
+      if (revision < previous) this.#readAt.revision = 0;
+      previous = revision;
+      if (this.#advanceTo(generation, revision)) this.#update([...kvs.values()]);
+    }
+  }
+
+  /** @param consumers the keys under `u/` at `revision`, unless the response was lost */
+  onRegistered(consumerId: ByteString, consumers: readonly KeyValue[] | undefined, revision: number): void {
+    this.consumerId = consumerId;
+    if (consumers !== undefined && this.#advanceTo(clusterGeneration(this.#store), revision))
+      this.members = this.#parse(consumers);
+    this.#notify();
+  }
+
+  /** Takes the keys under `u/` that a scan has read. */
+  onScanned(consumers: readonly KeyValue[]): void {
+    if (!this.isWatched) this.#update(consumers);
+  }
+
+  /** Whether these keys under `u/` describe the known members. */
+  matches(consumers: readonly KeyValue[]): boolean {
+    const { members } = this;
+    if (consumers.length !== members.length) return false;
+    return this.#parse(consumers).every(
+      ({ id, weight }, at) => id === members[at]?.id && weight === members[at].weight,
+    );
+  }
+
+  get isAlone(): boolean {
+    return this.members.every(({ id }) => id === this.consumerId);
+  }
+
+  /** How many consumers have a lower ID. An ID starts with its session's, so clients have the same order in all queues. */
+  get position(): number {
+    return this.members.filter(({ id }) => id < this.consumerId).length;
+  }
+
+  ownerOf(partition: number): ByteString {
+    return this.#placed().locate(`${partition}`)?.id ?? this.consumerId;
+  }
+
+  /** Returns how many other consumers rank before this one for `key`, or 0 until it has registered. */
+  rankFor(key: string): number {
+    if (this.consumerId === "") return 0;
+    let rank = 0;
+    for (const { id } of this.#placed().preference(key)) {
+      if (id === this.consumerId) break;
+      rank += 1;
+    }
+    return rank;
+  }
+
+  get isInReserve(): boolean {
+    return this.#hasReserve && this.#indexAmongAdmitters() >= ADMITTERS;
+  }
+
+  admissionRankFor(limitKey: ByteString): number {
+    if (!this.#hasReserve) return this.rankFor(limitKey);
+    const index = this.#indexAmongAdmitters();
+    return index >= ADMITTERS ? index : (index + murmur3(limitKey, 0)) % ADMITTERS;
+  }
+
+  /** Returns how long this consumer leaves a duty to others. For stealing, see `Roster.graceMs`. */
+  delayFor(duty: Exclude<Duty, "steal">, key: string): number {
+    return DELAYS[duty](duty === "admit" ? this.admissionRankFor(key) : this.rankFor(key));
+  }
+
+  get #hasReserve(): boolean {
+    return this.members.length >= ADMITTERS + MIN_RESERVE;
+  }
+
+  /** The hash includes the type, so the same processes do not admit for all types. A worker without a key comes last. */
+  #indexAmongAdmitters(): number {
+    if (this.#admitterIndex !== undefined) return this.#admitterIndex;
+    const scores = new Map(this.members.map(({ id }) => [id, murmur3(this.#layout.consumer(id), 0)]));
+    const own = scores.get(this.consumerId) ?? Number.POSITIVE_INFINITY;
+    return (this.#admitterIndex = [...scores.values()].filter((score) => score < own).length);
+  }
+
+  #placed(): Placement {
+    return (this.#placement ??= rendezvous(this.members));
+  }
+
+  /** Returns false if the view is already newer. */
+  #advanceTo(generation: number, revision: number): boolean {
+    if (generation === this.#readAt.generation && revision < this.#readAt.revision) return false;
+    this.#readAt = { generation, revision };
+    return true;
+  }
+
+  /** A missing or invalid prefetch count counts as 1. */
+  #parse(consumers: readonly KeyValue[]): readonly PlacementNode[] {
+    const members = consumers.map(({ key, value }) => {
+      const weight = Number(value);
+      const isValid = Number.isSafeInteger(weight) && weight >= 1 && weight <= MAX_WEIGHT;
+      return { id: key.slice(this.#layout.consumers.length), weight: isValid ? weight : 1 };
+    });
+    return members.sort((a, b) => (a.id < b.id ? -1 : 1));
+  }
+
+  #update(consumers: readonly KeyValue[]): void {
+    if (this.matches(consumers)) return;
+    this.members = this.#parse(consumers);
+    this.#notify();
+  }
+
+  #notify(): void {
+    this.#placement = this.#admitterIndex = undefined;
+    if (this.consumerId !== "") for (const listener of this.#listeners) listener(this.#store.clock.now());
+  }
+}
