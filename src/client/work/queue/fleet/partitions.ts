@@ -90,7 +90,7 @@ export class Partitions {
   setIgnoresOwners(ignoresOwners: boolean, now: number): void {
     if (ignoresOwners === this.ignoresOwners) return;
     this.ignoresOwners = ignoresOwners;
-    this.identify(this.#consumerId, now);
+    this.#assign(now);
   }
 
   /** Returns the consumer's own partitions, or null if it has none or one may have unclaimed messages. */
