@@ -96,11 +96,6 @@ export class Listing {
     return Number((this.#messages.at(-want) ?? this.#messages[0])?.order[0]);
   }
 
-  /** Returns how many of the next `want` messages have `priority` or a more urgent one. */
-  countUpTo(priority: number, want: number): number {
-    return this.#messages.slice(-want).filter(({ order }) => Number(order[0]) <= priority).length;
-  }
-
   /** Drops up to `skip` of the next messages, but leaves at least `want` messages of the highest listed priority. */
   skipHead(skip: number, want: number): void {
     const messages = this.#messages;
