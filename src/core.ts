@@ -288,6 +288,7 @@ export {
   type ScheduleOptions,
   Schedules,
 } from "./client/work/schedules/schedules.ts";
+export { SharedLimit, type SharedLimitOptions } from "./client/work/shared-limit.ts";
 export type {
   CancelAllOptions,
   FailedTasksOptions,
@@ -388,7 +389,7 @@ export type {
   TaskBatchHandler,
   TaskInBatch,
 } from "./client/work/tasks/worker/batch-task.ts";
-export { TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
+export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
 export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/worker-events.ts";
 export type { TopicLoss } from "./client/work/topics/loss-reporter.ts";
 export type { TopicFrom } from "./client/work/topics/offset.ts";

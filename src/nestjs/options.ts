@@ -37,6 +37,8 @@ export interface QuorateModuleOptions {
   readonly workers?: boolean;
   /** Whether the application fires the cluster's schedules. Default: only if it runs a `Scheduled` method. */
   readonly scheduler?: boolean;
+  /** Maximum number of running tasks of all handlers that have no `sharedLimit` of their own. Default: no limit. */
+  readonly totalConcurrency?: number;
   /** How long running handlers may take to finish on shutdown, in ms; default 30,000. */
   readonly drainTimeoutMs?: number;
   /** Receives the client's warnings and final failures, and the module's messages: a Nest, pino or winston logger. */
@@ -79,6 +81,7 @@ const MODULE: Spec<QuorateModuleOptions> = {
   defaults: addedLater(defaultsVersion),
   workers: is.boolean,
   scheduler: is.boolean,
+  totalConcurrency: addedLater(is.integer(1)),
   drainTimeoutMs: is.timeout,
   logger: moduleLogger,
   // Ignoring a misspelled `workers: false` would run handlers in a process that is not meant to.

@@ -1,4 +1,5 @@
 /** Starts the decorated handlers and the scheduler with the application, and drains them on shutdown. */
+
 import { Logger } from "@nestjs/common";
 import type { ModulesContainer } from "@nestjs/core";
 import { endedPromise } from "../client/context/background.ts";
@@ -9,6 +10,7 @@ import { declaredBatch } from "../client/work/batches/declared.ts";
 import { CONSUMER } from "../client/work/queue/delivery/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
+import { SharedLimit } from "../client/work/shared-limit.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
 import type { ProcessorOptions, Quorate, QuorateError, TaskType, TaskWorker, TaskWorkerOptions } from "../index.ts";
@@ -45,12 +47,15 @@ export class Workers {
   readonly #types = new Map<string, AnyTaskType>();
   readonly #running = new Map<Handler, Worker>();
   readonly #shutdown = new AbortController();
+  readonly #total: SharedLimit | undefined;
   #scheduler: Promise<void> | undefined;
 
   constructor(q: Quorate, options: ModuleSettings, modules: ModulesContainer) {
     this.#q = q;
     this.#options = options;
     this.#modules = modules;
+    if (options.totalConcurrency !== undefined)
+      this.#total = new SharedLimit({ concurrency: options.totalConcurrency });
   }
 
   async onApplicationBootstrap(): Promise<void> {
@@ -93,8 +98,10 @@ export class Workers {
       const { onShutdown: _, ...typeSpec } = TASK;
       const type = this.#q.tasks.type(handler.name, this.#sharedOptions(handler, typeSpec));
       this.#types.set(handler.name, type);
-      if (batch !== null) return () => type.workBatch(callWithBatch, batch);
-      return () => type.work(handler.call, pick<TaskWorkerOptions>(handler.options, WORKER));
+      const { sharedLimit = this.#total, ...options } = pick<TaskWorkerOptions>(handler.options, WORKER);
+      const shared = sharedLimit && { sharedLimit };
+      if (batch !== null) return () => type.workBatch(callWithBatch, { ...batch, ...shared });
+      return () => type.work(handler.call, { ...options, ...shared });
     }
     const queue = this.#q.queue(handler.name, this.#sharedOptions(handler, { ...QUEUE, codec: is.codec }));
     const options = pick<ProcessorOptions>(handler.options, { ...CONSUMER, ...PROCESSING });

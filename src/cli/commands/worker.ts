@@ -17,6 +17,11 @@ export function addWorker(program: Command, terminal: Terminal): void {
       "maximum concurrent tasks per type (default: the module's setting, or 1)",
       wholeNumber(1),
     )
+    .option(
+      "--total-concurrency <number>",
+      "maximum concurrent tasks of all types together (default: no limit)",
+      wholeNumber(1),
+    )
     .addOption(durationOption("--drain-timeout <duration>", "time for running tasks to finish on shutdown", "30s"))
     .addOption(
       durationOption(

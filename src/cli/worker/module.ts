@@ -1,7 +1,9 @@
 /** Loads and validates the module of `quorate worker`, and defines its task types. */
+
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { TaskHandlers, TaskWork, WorkerModule, WorkerProcessOptions } from "../../client/api/worker-module.ts";
 import { batchOption, declaredBatch } from "../../client/work/batches/declared.ts";
+import type { SharedLimit } from "../../client/work/shared-limit.ts";
 import type { TaskBatchHandler } from "../../client/work/tasks/worker/batch-task.ts";
 import { type TaskWorker, type TaskWorkerOptions, WORKER } from "../../client/work/tasks/worker/task-worker.ts";
 import type { TaskApiOptions } from "../../http/api/options.ts";
@@ -43,12 +45,21 @@ export async function loadWorkerModule(file: string): Promise<{ module: WorkerMo
   return { module: module as WorkerModule, options: checkOptions(`${file}: ${OPTIONS_EXPORT}`, options, OPTIONS) };
 }
 
-/** @param concurrency overrides the module's settings */
-export function defineTypes(q: Quorate, handlers: TaskHandlers, file: string, concurrency?: number): DefinedType[] {
+/**
+ * @param concurrency overrides the module's settings
+ * @param total applies to the types without a `sharedLimit` of their own
+ */
+export function defineTypes(
+  q: Quorate,
+  handlers: TaskHandlers,
+  file: string,
+  concurrency?: number,
+  total?: SharedLimit,
+): DefinedType[] {
   const entries = typeof handlers === "object" && handlers !== null ? Object.entries(handlers) : [];
   const defined = entries.map(([type, entry]) => {
     const work = workOf(entry);
-    if (work !== null) return prepare(q, type, work, concurrency);
+    if (work !== null) return prepare(q, type, work, concurrency, total);
     throw usageError(`${file} exports ${jsonText(entry)} for task type ${type}: expected a function or { handler, … }`);
   });
   if (defined.length === 0) throw usageError(`${file} exports no handlers: add at least one, keyed by task type`);
@@ -60,15 +71,26 @@ function workOf(entry: unknown): TaskWork | null {
   return typeof work?.handler === "function" ? work : null;
 }
 
-function prepare(q: Quorate, type: string, work: TaskWork, override: number | undefined): DefinedType {
-  const { handler, concurrency, capacity, eagerStart, sharedStarts, batch, ...typeOptions } = work;
+function prepare(
+  q: Quorate,
+  type: string,
+  work: TaskWork,
+  override: number | undefined,
+  total?: SharedLimit,
+): DefinedType {
+  const { handler, concurrency, capacity, eagerStart, sharedStarts, sharedLimit = total, batch, ...typeOptions } = work;
   const size = override === undefined ? { concurrency, capacity } : { concurrency: override };
-  const given = { ...size, eagerStart, sharedStarts, batch } as TaskWorkerOptions & Pick<TaskWork, "batch">;
+  const given = { ...size, eagerStart, sharedStarts, sharedLimit, batch } as TaskWorkerOptions &
+    Pick<TaskWork, "batch">;
   const options = checkOptions("task worker", given, { ...WORKER, batch: batchOption });
   const batching = declaredBatch(`task type ${type}`, options);
   const definition = q.tasks.define(type, handler, typeOptions);
   if (batching === null) return { name: type, type: definition, start: () => definition.start(options) };
   const batchHandler = handler as unknown as TaskBatchHandler<never, unknown>;
-  const batchOptions = { ...batching, concurrency: override ?? batching.concurrency ?? 1 };
+  const batchOptions = {
+    ...batching,
+    ...(sharedLimit && { sharedLimit }),
+    concurrency: override ?? batching.concurrency ?? 1,
+  };
   return { name: type, type: definition, isBatch: true, start: () => definition.workBatch(batchHandler, batchOptions) };
 }

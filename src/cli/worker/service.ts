@@ -5,10 +5,12 @@
  *
  * A signal or a fatal error at any point continues with the shutdown. Only a signal leads to exit code 0.
  */
+
 import type { Command } from "commander";
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { WorkerModule, WorkerProcessOptions } from "../../client/api/worker-module.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
+import { SharedLimit } from "../../client/work/shared-limit.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { asUsageError, withQuorate } from "../client-options.ts";
@@ -23,6 +25,7 @@ import { drain, flushTelemetry, runShutdownHook } from "./shutdown.ts";
 
 export interface WorkerFlags {
   readonly concurrency?: number;
+  readonly totalConcurrency?: number;
   readonly drainTimeout: number;
   readonly ttl: number;
   readonly schedules?: boolean;
@@ -88,13 +91,14 @@ export class WorkerService {
   async #serve(q: Quorate, module: WorkerModule, options: WorkerProcessOptions): Promise<void> {
     const log = this.#log;
     logOf(q.store.clock).attach(log.logger);
-    const { metricsPort: port, metricsHost: host = "127.0.0.1", concurrency } = this.#flags;
+    const { metricsPort: port, metricsHost: host = "127.0.0.1", concurrency, totalConcurrency } = this.#flags;
     using monitor = port === undefined ? null : await serveMonitor(q, { host, port }, () => this.#isReady);
     if (monitor !== null) log.status({ url: monitor.url }, `serving /metrics, /livez and /readyz at ${monitor.url}`);
     const creating = typeof module === "function" ? module(q) : module;
     const handlers = await this.#starting(creating, `the default export of ${this.#file} to return its handlers`);
     this.#signal.throwIfAborted();
-    const defined = defineTypes(q, handlers, this.#file, concurrency);
+    const total = totalConcurrency === undefined ? undefined : new SharedLimit({ concurrency: totalConcurrency });
+    const defined = defineTypes(q, handlers, this.#file, concurrency, total);
     const [{ apiPort, apiHost = "127.0.0.1" }, types] = [this.#flags, defined.map(({ type }) => type)];
     // It stays open during the drain, because running tasks may wait for messages, and callers for their results.
     await using api =

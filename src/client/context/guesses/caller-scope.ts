@@ -6,6 +6,7 @@ export interface HandlerPool {
   readonly concurrency: number;
   /** The task type of a worker. */
   readonly type?: string;
+  readonly sharedLimit?: { readonly concurrency: number } | undefined;
 }
 
 export interface CallerScope {

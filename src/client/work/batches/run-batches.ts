@@ -14,10 +14,13 @@
 
 import { builtIn } from "../added-members.ts";
 import type { ReceiveBuffer } from "../receive-buffer.ts";
+import type { SharedSlots } from "../shared-limit.ts";
 import type { BatchSettings } from "./options.ts";
 
 export interface Batchable {
   readonly held: boolean;
+  /** Needed with a shared limit. */
+  readonly messageId?: string;
   readonly attempt: number;
   readonly isLastAttempt: boolean;
   /** Whether its previous run may have crashed or stalled a consumer. */
@@ -47,24 +50,33 @@ export function batchLoop<Item extends Batchable>(
   buffer: ReceiveBuffer<Item>,
   settings: BatchSettings,
   run: (batch: readonly Item[]) => Promise<readonly Item[]>,
+  slots?: SharedSlots,
 ): (retire: () => boolean) => Promise<void> {
+  if (slots !== undefined)
+    slots.onBatchDue = (): void => {
+      if (buffer.size > 0) buffer.wakeAll();
+    };
   // One batch is formed at a time, so that free handlers do not divide the items among them.
   let forming: Promise<readonly Item[]> = Promise.resolve([]);
   const loop = async (retire: () => boolean): Promise<void> => {
     for (;;) {
-      forming = forming.then(() => nextBatch(buffer, settings, retire));
+      forming = forming.then(() => nextBatch(buffer, settings, retire, slots));
       const whole = await forming;
       if (whole.length === 0) return;
       const parts = [whole];
-      for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
-        for (const item of part) builtIn(item, "setWaiting")?.call(item, false);
-        const again = await run(part);
-        const middle = again.length >> 1;
-        for (const half of [again.slice(middle), again.slice(0, middle)]) {
-          for (const item of half) builtIn(item, "limitBatch").call(item, half.length);
-          if (half.length > 0) parts.push(half);
+      try {
+        for (let part = parts.pop(); part !== undefined; part = parts.pop()) {
+          for (const item of part) builtIn(item, "setWaiting")?.call(item, false);
+          const again = await run(part);
+          const middle = again.length >> 1;
+          for (const half of [again.slice(middle), again.slice(0, middle)]) {
+            for (const item of half) builtIn(item, "limitBatch").call(item, half.length);
+            if (half.length > 0) parts.push(half);
+          }
+          for (const item of parts.flat()) builtIn(item, "setWaiting")?.call(item, true);
         }
-        for (const item of parts.flat()) builtIn(item, "setWaiting")?.call(item, true);
+      } finally {
+        slots?.end();
       }
     }
   };
@@ -78,6 +90,7 @@ async function nextBatch<Item extends Batchable>(
   buffer: ReceiveBuffer<Item>,
   { size, maxWaitMs, refillMs, sharedStarts, clock }: BatchSettings,
   retire: () => boolean,
+  slots: SharedSlots | undefined,
 ): Promise<readonly Item[]> {
   const runsAlone = (item: Item): boolean => (item.isLastAttempt ? item.attempt > 1 || !sharedStarts : item.isSuspect);
   const freeAt = clock.now();
@@ -94,15 +107,15 @@ async function nextBatch<Item extends Batchable>(
     const limit = Math.min(size, first.batchLimit);
     const dueAt = buffer.filledAt + maxWaitMs;
     const startAt = buffer.hasBacklog ? Math.max(dueAt, freeAt) + refillMs : dueAt;
-    const waitMs = items.length >= limit ? 0 : startAt - clock.now();
+    const waitMs = items.length >= limit || slots?.isWanted === true ? 0 : startAt - clock.now();
+    let batch: readonly Item[];
     if (waitMs <= 0 && !runsAlone(first)) {
       // Retries and halves stay apart from new items, so that a poison item does not disturb a new batch each time.
       const isRetry = first.attempt > 1;
       const isAlike = (item: Item): boolean => item.attempt > 1 === isRetry && item.batchLimit === first.batchLimit;
-      return buffer.take(items.filter((item) => !runsAlone(item) && isAlike(item)).slice(0, limit));
-    }
-    const single = items.find(runsAlone);
-    if (single !== undefined) return buffer.take([single]);
-    await buffer.untilChanged(waitMs);
+      batch = items.filter((item) => !runsAlone(item) && isAlike(item)).slice(0, limit);
+    } else batch = items.filter(runsAlone).slice(0, 1);
+    if (batch.length > 0 && slots?.tryStart(batch) !== false) return buffer.take(batch);
+    await buffer.untilChanged(batch.length > 0 ? undefined : waitMs);
   }
 }

@@ -9,7 +9,7 @@ import { rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
-import { BATCH, type BatchOptions, batchSettings } from "../batches/options.ts";
+import { BATCH, batchSettings } from "../batches/options.ts";
 import type { HandlerArgument, UnionHandler } from "../handler-argument.ts";
 import { Queue } from "../queue/queue.ts";
 import type { ExtraOps } from "../queue/store/new-message.ts";
@@ -71,7 +71,13 @@ import type { Handler } from "./worker/attempt.ts";
 import type { TaskBatchHandler, TaskInBatch } from "./worker/batch-task.ts";
 import { startWorker } from "./worker/start-worker.ts";
 import { attemptRulesOf } from "./worker/task-message.ts";
-import { type TaskBatching, type TaskWorker, type TaskWorkerOptions, WORKER } from "./worker/task-worker.ts";
+import {
+  type TaskBatching,
+  type TaskBatchOptions,
+  type TaskWorker,
+  type TaskWorkerOptions,
+  WORKER,
+} from "./worker/task-worker.ts";
 
 /**
  * Runs a task. The result is stored as JSON, or with the type's codec.
@@ -272,25 +278,25 @@ export class TaskType<In, Out, Parsed = In> {
    */
   workBatch<State = unknown, Use extends string = "call">(
     handler: TaskBatchParameter<Parsed, Out, State, Use>,
-    options?: BatchOptions,
+    options?: TaskBatchOptions,
   ): TaskWorker<NoInfer<Out>>;
   /** The signature for a union of task types. */
   workBatch<State = unknown, Use extends string = "call">(
     // oxlint-disable-next-line typescript/no-explicit-any -- see `UnionHandler`
     handler: UnionHandler<TaskBatchParameter<unknown, Out, State, Use>, readonly TaskInBatch<any, Out, State>[]>,
-    options?: BatchOptions,
+    options?: TaskBatchOptions,
   ): TaskWorker<NoInfer<Out>>;
   /** The signature that stubs and mocks must match. */
   workBatch<State = unknown, _Use extends string = "call">(
     handler: MockedTaskBatchHandler<Parsed, Out, State>,
-    options?: BatchOptions,
+    options?: TaskBatchOptions,
   ): TaskWorker<NoInfer<Out>>;
   workBatch<State>(
     handler: TaskBatchHandler<Parsed, Out, State>,
-    options: BatchOptions = {},
+    options: TaskBatchOptions = {},
   ): TaskWorker<NoInfer<Out>> {
     is.callback(handler, "tasks.workBatch", "handler");
-    options = checkOptions("tasks.workBatch", options, BATCH);
+    options = checkOptions("tasks.workBatch", options, { ...BATCH, sharedLimit: WORKER.sharedLimit });
     const { attempts = 5 } = this.#options;
     const [source, clock] = [describeNamed("task type", this.name), this.#typeContext.store.clock];
     const settings = batchSettings(options, { source, clock, attempts });

@@ -1,17 +1,23 @@
 /**
  * Keeps the claims of all consumers within a limit.
  *
- *     read the version key, the usage and the candidates ─▶ claim as many as fit, and put the version key, if it is unchanged
+ *     read the version key, the usage and the candidates ─▶ claim as many as fit, and put the version key, if it has hardly changed
  *
- * Every limited claim changes the version, so the usage can only have fallen since the read. Nothing is reserved, so a
- * consumer that stalls holds up no other.
+ * Every limited write raises the version, which bounds what the usage can have gained since the read. Nothing is reserved,
+ * so a consumer that stalls holds up no other.
+ *
+ * While all waiting messages fit, each consumer serves its own partitions. Otherwise the limit decides which messages wait,
+ * so every consumer claims the first messages of all partitions, until it is idle again.
  */
-import type { RequestOp, ResponseOp, TxnRequest } from "../../../../shared/wire/kv.ts";
+
+import type { KeyValue, RequestOp, ResponseOp, TxnRequest } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
-import { byKey } from "../../../kv/multi-read.ts";
-import { comparison, getOp, putOp } from "../../../kv/requests.ts";
+import { byKey, getPrefixOp } from "../../../kv/multi-read.ts";
+import { comparison, getOp, isCreatedAt, putOp, rangeAt } from "../../../kv/requests.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import type { TxnBatcher, WriteResult } from "../../../session/txn-batcher.ts";
+import type { Partitions } from "../fleet/partitions.ts";
+import type { RosterWriter } from "../fleet/roster-writer.ts";
 import { formatGuard } from "../store/format-version.ts";
 import { type Layout, messageIdOf } from "../store/layout.ts";
 
@@ -20,6 +26,8 @@ type Writes = Pick<TxnRequest, "compare" | "success">;
 /** What a limit permits at one revision. */
 export interface Allowance {
   readonly free: number;
+  /** The number of claims in the queue. */
+  readonly claims: number;
   /** When to look again if nothing is free, unless this consumer ends a claim first. */
   readonly recheckMs: number;
   /** Sends `writes`, followed by whatever counts `count` claims. Returns null if a comparison has failed. */
@@ -49,8 +57,19 @@ interface Message {
   readonly kv: { readonly key: string; readonly createRevision: number };
 }
 
-/** Stays within the operation limit of one batched write. */
+interface Parts {
+  readonly batcher: TxnBatcher;
+  readonly layout: Layout;
+  readonly partitions: Partitions;
+  readonly help: RosterWriter;
+}
+
+/** Stays within the operation limit of one batched write. Other consumers rely on this bound, so no release may raise it. */
 const CLAIMS_PER_WRITE = 12;
+/** With this much free capacity, a limit is not full, however many messages wait. It bounds their count. */
+const AMPLE = 500;
+/** More than any fleet has. */
+const ALL_CONSUMERS = 2 ** 20;
 
 export class LimitedClaims {
   /** The messages that the latest `claim` has left in the queue for lack of capacity. */
@@ -59,10 +78,15 @@ export class LimitedClaims {
   readonly #limit: ClaimLimit;
   readonly #batcher: TxnBatcher;
   readonly #layout: Layout;
+  readonly #partitions: Partitions;
+  readonly #help: RosterWriter;
   #lastFree = 0;
+  #lastClaims = 0;
   #perWrite = CLAIMS_PER_WRITE;
 
-  constructor(limit: ClaimLimit, batcher: TxnBatcher, layout: Layout) {
+  constructor(limit: ClaimLimit, { batcher, layout, partitions, help }: Parts) {
+    this.#partitions = partitions;
+    this.#help = help;
     this.#limit = limit;
     this.#batcher = batcher;
     this.#layout = layout;
@@ -71,8 +95,14 @@ export class LimitedClaims {
   /** Returns how many of `want` claims will probably fit. Reads only if the limit was close. */
   async fitting(want: number, ctx: OperationContext): Promise<number> {
     this.denied = [];
+    if (this.#lastFree > 0 && !this.#partitions.ignoresOwners) return want;
     if (this.#lastFree < want) this.#observe(await ctx.race(this.#batcher.readAll(this.#limit.reads)));
     return Math.min(want, this.#lastFree);
+  }
+
+  /** Call it when a scan has found nothing to claim. */
+  onIdle(): void {
+    if (this.#partitions.areClean) this.#partitions.setIgnoresOwners(false, this.#batcher.session.store.clock.now());
   }
 
   async claim<Each extends Message>(
@@ -87,6 +117,9 @@ export class LimitedClaims {
       const next = pending.splice(0, this.#perWrite);
       const keys = [layout.limitVersion, layout.paused, ...next.flatMap((each) => [each.kv.key, claimKeyOf(each)])];
       const reads = [...this.#limit.reads, ...keys.map((key) => getOp(key, { keysOnly: true }))];
+      const countsReady = !this.#partitions.ownsAll;
+      if (countsReady)
+        reads.push(getPrefixOp(layout.allReady, { countOnly: true, maxCount: this.#lastClaims + 2 * AMPLE }));
       try {
         const responses = await this.#batcher.readAll(reads);
         const [allowance, found] = [this.#observe(responses), byKey(responses)];
@@ -94,12 +127,14 @@ export class LimitedClaims {
           (each) => found.get(each.kv.key)?.createRevision === each.kv.createRevision && !found.has(claimKeyOf(each)),
         );
         if (found.has(layout.paused)) return;
-        if (allowance.free === 0) {
+        const waiting = countsReady ? rangeAt(responses, reads.length - 1).count - allowance.claims : 0;
+        if (allowance.free === 0 || allowance.free < Math.min(waiting, AMPLE)) {
+          this.#onFull();
           this.denied = [...open, ...pending];
           return;
         }
         const claims = open.slice(0, allowance.free).map(prepare);
-        const version = found.get(layout.limitVersion)?.modRevision ?? 0;
+        const version = found.get(layout.limitVersion);
         const hasClaimed = claims.length > 0 && (await this.#commit(claims, allowance, version));
         pending.unshift(...open.slice(hasClaimed ? claims.length : 0));
       } catch (error) {
@@ -115,14 +150,26 @@ export class LimitedClaims {
     const allowance = this.#limit.allowanceOf(responses);
     this.#lastFree = allowance.free;
     this.recheckMs = allowance.recheckMs;
+    this.#lastClaims = allowance.claims;
+    if (allowance.free === 0 || this.#partitions.ignoresOwners) this.#onFull();
     return allowance;
   }
 
-  async #commit(claims: readonly PreparedClaim[], allowance: Allowance, version: number): Promise<boolean> {
+  /** A consumer that frees capacity must know of the waiting messages, so all are called on duty. */
+  #onFull(): void {
+    this.#partitions.setIgnoresOwners(true, this.#batcher.session.store.clock.now());
+    this.#help.onTakeover(ALL_CONSUMERS);
+  }
+
+  async #commit(claims: readonly PreparedClaim[], allowance: Allowance, read: KeyValue | undefined): Promise<boolean> {
     const [batcher, layout] = [this.#batcher, this.#layout];
-    const isUnchanged = comparison(layout.limitVersion, { modRevision: version });
+    const otherWrites = Math.min(AMPLE, Math.floor((allowance.free - claims.length) / CLAIMS_PER_WRITE));
+    const stillFits = [
+      isCreatedAt(layout.limitVersion, read?.createRevision ?? 0),
+      comparison(layout.limitVersion, { version: (read?.version ?? 0) + otherWrites + 1 }, "<"),
+    ];
     const writes = {
-      compare: [isUnchanged, ...claims.flatMap(({ request }) => request.compare)],
+      compare: [...stillFits, ...claims.flatMap(({ request }) => request.compare)],
       success: [...claims.flatMap(({ request }) => request.success), putOp(layout.limitVersion, "")],
     };
     const send = (request: TxnRequest): Promise<WriteResult> =>

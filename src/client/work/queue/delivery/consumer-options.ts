@@ -6,6 +6,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Encryption } from "../../../kv/encryption.ts";
 import type { SessionSource } from "../../../session/session.ts";
 import { pollInterval, prefetchCount } from "../../option-rules.ts";
+import type { SharedSlots } from "../../shared-limit.ts";
 import type { ClaimLimit } from "../claims/limited-claims.ts";
 import type { Tickets } from "../claims/tickets.ts";
 import type { AnnouncedSettings } from "../fleet/registry-entry.ts";
@@ -58,6 +59,8 @@ export interface ClaimOptions {
   readonly tickets?: Tickets | undefined;
   /** A limit for all consumers of the queue. */
   readonly limit?: ClaimLimit | undefined;
+  /** The consumer's part of a limit for several queues in this process. */
+  readonly sharedSlots?: SharedSlots | undefined;
 }
 
 export interface ConsumerParts<T> extends ClaimOptions {

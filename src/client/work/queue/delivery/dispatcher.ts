@@ -30,7 +30,7 @@ import { MAX_PARKED_GROUPS, type PrefetchWindow } from "./prefetch-window.ts";
 export interface DispatcherOptions {
   readonly queue: Pick<
     ConsumerParts<unknown>,
-    "description" | "sessions" | "layout" | "lastAttempt" | "decode" | "rulesOf" | "batchCapacity"
+    "description" | "sessions" | "layout" | "lastAttempt" | "decode" | "rulesOf" | "batchCapacity" | "sharedSlots"
   >;
   readonly window: PrefetchWindow;
   readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
@@ -51,7 +51,7 @@ export class Dispatcher {
 
   /** Resolves when the messages are buffered or released. Does not wait for groups, delayed suspects or the payload budget. */
   async dispatch(claims: readonly Claimed[]): Promise<void> {
-    const { window } = this.#options;
+    const { window, queue } = this.#options;
     window.acquire(claims.length);
     const starting: Promise<void>[] = [];
     for (const claimed of claims) {
@@ -62,7 +62,7 @@ export class Dispatcher {
       const slot = this.#slotFor(claimed.claim, claimed.message, claimed.count);
       if (slot?.granted !== undefined || this.#budgetedChunks(claimed.message) > 0)
         void this.#startMessage(claimed, slot);
-      else if (slot !== null) starting.push(this.#startMessage(claimed, slot));
+      else if (slot !== null || queue.sharedSlots !== undefined) starting.push(this.#startMessage(claimed, slot));
       else {
         const delivering = this.#options.deliverer.deliver(heldOf(claimed), this.#releaseSlot);
         if (delivering !== undefined) starting.push(delivering);
@@ -78,7 +78,9 @@ export class Dispatcher {
   async #startMessage(claimed: ClaimedMessage, slot: SuspectSlot | null): Promise<void> {
     const { queue, window } = this.#options;
     const { claim, message } = claimed;
+    const freeSharedSlot = queue.sharedSlots?.add(message.messageId);
     const onSettled = (): void => {
+      freeSharedSlot?.();
       slot?.end();
       window.release();
     };

@@ -19,10 +19,11 @@ export function typeLimitOf({ store, layout }: TaskTypeContext, limits: TypeLimi
   return {
     reads: typeUsageReads(layout),
     allowanceOf(responses) {
-      const { free, isWindowFull, counter } = typeUsageOf(limits, responses);
+      const { free, claims, isWindowFull, counter } = typeUsageOf(limits, responses);
       const window = { key: layout.limitWindow, kv: counter };
       return {
         free,
+        claims,
         recheckMs: isWindowFull ? windowRecheckMs : RECHECK_MS,
         commit: (change, writes, send, ctx) => sendCounted(store, { rate, window, change }, writes, ctx, send),
       };

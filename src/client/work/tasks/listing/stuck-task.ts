@@ -1,9 +1,11 @@
 /** Finds out why an awaited task cannot finish, following its children and dependencies. */
+
 import { type CallerScope, callerScopes } from "../../../context/guesses/caller-scope.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { monitorWait, type WaitCause } from "../../../context/stuck-waits.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { SharedState } from "../../../session/shared-state.ts";
+import type { SharedLimit } from "../../shared-limit.ts";
 import { unservedCause } from "../../wait-causes.ts";
 import { countWorkers } from "../../workers.ts";
 import { decodeRecord } from "../state/format.ts";
@@ -23,25 +25,40 @@ type HandlerWaits = Set<{ readonly handler: CallerScope }>;
 /** By task type: the waits of its handlers for tasks of the same type. */
 const handlerWaits = new SharedState<HandlerWaits>();
 
+/** The waits of the handlers that have a slot of each limit. */
+const limitWaits = new WeakMap<SharedLimit, HandlerWaits>();
+
 /** Monitors a wait for a task's result or output until the result is disposed. */
 export function monitorTask(typeContext: TaskTypeContext, id: string): Disposable {
   const { store, type, keys } = typeContext;
   const handler = callerScopes().at(-1);
-  if (handler?.pool?.type !== type) return monitorWait(store, keys.records, (ctx) => findCause(typeContext, id, ctx));
+  const limit = handler?.pool?.sharedLimit as SharedLimit | undefined;
+  const isOwnType = handler?.pool?.type === type;
+  if (handler === undefined || (!isOwnType && limit === undefined))
+    return monitorWait(store, keys.records, (ctx) => findCause(typeContext, id, ctx));
   const wait = { handler };
-  const waits = handlerWaits.get(store, type, () => new Set()).add(wait);
+  const waits = isOwnType ? handlerWaits.get(store, type, () => new Set()).add(wait) : undefined;
+  if (limit !== undefined) limitWaits.set(limit, (limitWaits.get(limit) ?? new Set()).add(wait));
   const monitor = monitorWait(store, `handlers of ${type}`, (ctx) =>
-    handler.isActive && handler.taskId === id ? ownTask({ type, id }) : findCause(typeContext, id, ctx),
+    isOwnType && handler.isActive && handler.taskId === id
+      ? ownTask({ type, id })
+      : findCause(typeContext, id, ctx, limit),
   );
   return {
     [Symbol.dispose](): void {
-      waits.delete(wait);
+      waits?.delete(wait);
+      if (limit !== undefined) limitWaits.get(limit)?.delete(wait);
       monitor[Symbol.dispose]();
     },
   };
 }
 
-async function findCause(root: TaskTypeContext, rootId: string, ctx: OperationContext): Promise<WaitCause | null> {
+async function findCause(
+  root: TaskTypeContext,
+  rootId: string,
+  ctx: OperationContext,
+  limit?: SharedLimit,
+): Promise<WaitCause | null> {
   const awaited = { type: root.type, id: rootId };
   const tasks: TaskReference[] = [awaited];
   for (const task of tasks) {
@@ -57,6 +74,10 @@ async function findCause(root: TaskTypeContext, rootId: string, ctx: OperationCo
     const problem = `a call waits for ${describeTask(awaited)}${task === awaited ? "" : `, which needs ${describeTask(task)}`}`;
     const cause = await unservedCause(typeContext, subject, problem, ctx);
     if (cause !== null) return cause;
+    if (limit?.covers(task.type) === true && activeHandlers(limitWaits.get(limit)).size >= limit.concurrency) {
+      const message = `${problem}, but handlers that wait for tasks fill the shared limit of ${limit.concurrency}, so this process cannot start it: use context.call(), which frees the slot, or run ${subject} outside that limit`;
+      return { code: "QUORATE_SELF_WAIT", subject, message };
+    }
     if (needs === "handler" && (await areWorkersBlocked(typeContext, ctx))) {
       const message = `${problem}, but every handler of ${subject} waits for a task of that type, so none can start: use context.call(), which frees the handler, or another task type, or a higher concurrency`;
       return { code: "QUORATE_SELF_WAIT", subject, message };
@@ -90,10 +111,14 @@ async function readNeeds(
 async function areWorkersBlocked(typeContext: TaskTypeContext, ctx: OperationContext): Promise<boolean> {
   const { store, layout, type } = typeContext;
   const waits = handlerWaits.get(store, type, () => new Set());
-  const handlers = new Set([...waits].map(({ handler }) => handler).filter(({ isActive }) => isActive));
+  const handlers = activeHandlers(waits);
   if (handlers.size >= (storedTypeLimits(typeContext).concurrency ?? Number.POSITIVE_INFINITY)) return true;
   const full = [...Map.groupBy(handlers, ({ pool }) => pool)].filter(([pool, all]) => all.length === pool?.concurrency);
   return full.length > 0 && full.length >= (await countWorkers(store, layout, ctx.callOptions()));
+}
+
+function activeHandlers(waits: HandlerWaits = new Set()): Set<CallerScope> {
+  return new Set([...waits].map(({ handler }) => handler).filter(({ isActive }) => isActive));
 }
 
 function ownTask(task: TaskReference): WaitCause {

@@ -10,6 +10,7 @@ import { decodeSettings } from "./type-settings.ts";
 
 interface TypeUsage {
   readonly free: number;
+  readonly claims: number;
   readonly isWindowFull: boolean;
   /** The rate window, if one is open. */
   readonly counter: KeyValue | undefined;
@@ -21,9 +22,10 @@ export function typeUsageReads(layout: Layout): RequestOp[] {
 
 export function typeUsageOf({ concurrency, rate }: TypeLimits, responses: readonly ResponseOp[]): TypeUsage {
   const [counter] = rangeAt(responses, 1).kvs;
-  const slots = (concurrency ?? Number.POSITIVE_INFINITY) - rangeAt(responses, 0).count;
+  const claims = rangeAt(responses, 0).count;
+  const slots = (concurrency ?? Number.POSITIVE_INFINITY) - claims;
   const starts = (rate?.limit ?? Number.POSITIVE_INFINITY) - Number(counter?.value ?? 0);
-  return { free: Math.max(0, Math.min(slots, starts)) || 0, isWindowFull: starts <= 0, counter };
+  return { free: Math.max(0, Math.min(slots, starts)) || 0, claims, isWindowFull: starts <= 0, counter };
 }
 
 /** Returns the workers' limits, by the type's record as this client last read it. */

@@ -38,6 +38,7 @@ export function startWorker<Out>(
     typeContext.codec.cipher.encryption,
   );
   const tickets = perKey.fair === true ? new Tickets(typeContext.layout) : undefined;
+  const sharedSlots = options.sharedLimit?.slotsFor(typeContext.type, concurrency, batch?.size);
   const claiming = {
     concurrency: batch?.capacity ?? concurrency,
     batchCapacity: batch?.capacity,
@@ -46,6 +47,7 @@ export function startWorker<Out>(
     // A transaction cannot write a key twice, so further offers would delay the registrations of a client's other workers.
     settings: { encoded: encodeSettings(own), offersRecord: typeContext.settings.role !== "worker" },
     tickets,
+    sharedSlots,
     limit: typeLimitOf(typeContext, typeOptions.perType),
   };
   const consumer = queue.consumerFor(claiming, { prefetch: concurrency });
@@ -56,6 +58,7 @@ export function startWorker<Out>(
       consumer,
       settings: own,
       tickets,
+      sharedSlots,
       metrics: taskMetrics(typeContext.type),
       limits: { runMs, startMs, heartbeatMs },
       perKey,

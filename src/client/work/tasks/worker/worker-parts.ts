@@ -6,6 +6,7 @@ import type { Policy } from "../../attempts/life-cycle.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { Tickets } from "../../queue/claims/tickets.ts";
 import type { Consumer } from "../../queue/consumer.ts";
+import type { SharedSlots } from "../../shared-limit.ts";
 import type { OverrideView } from "../limits/override-view.ts";
 import type { UsageView } from "../limits/usage-view.ts";
 import type { Job } from "../state/record.ts";
@@ -30,6 +31,7 @@ export interface TaskWorkerParts {
   readonly settings: Settings;
   /** Set with `perKey.fair`. */
   readonly tickets: Tickets | undefined;
+  readonly sharedSlots: SharedSlots | undefined;
   readonly metrics: TaskMetrics;
   readonly limits: AttemptLimits;
   readonly perKey: KeyLimits;
