@@ -67,6 +67,21 @@ export class IntervalTree<T extends object> {
     return stab(this.#root, key, visit);
   }
 
+  /** Whether a value whose interval contains a key with this prefix passes `test`. It stops at the first that does. */
+  someWithPrefix(prefix: string, test: (value: T) => boolean): boolean {
+    return someWithPrefix(this.#root, prefix, test);
+  }
+
+  /** Returns the distinct intervals, in no particular order. */
+  list(): readonly { readonly from: string; readonly to: IntervalEnd }[] {
+    const nodes = this.#root === null ? [] : [this.#root];
+    for (const { left, right } of nodes) {
+      if (left !== null) nodes.push(left);
+      if (right !== null) nodes.push(right);
+    }
+    return nodes;
+  }
+
   #insert(node: Node<T> | null, from: string, to: IntervalEnd, value: T): Node<T> {
     if (node === null) {
       this.#nodes += 1;
@@ -97,6 +112,15 @@ function stab<T extends object>(start: Node<T> | null, key: string, visit: (valu
     node = node.right;
   }
   return visited;
+}
+
+function someWithPrefix<T extends object>(node: Node<T> | null, prefix: string, test: (value: T) => boolean): boolean {
+  if (node === null || !endsAfter(node.maxEnd, prefix)) return false;
+  if (someWithPrefix(node.left, prefix, test)) return true;
+  const { from, to, group, right } = node;
+  if (from > prefix && !from.startsWith(prefix)) return false;
+  if (endsAfter(to, prefix)) for (const value of group instanceof Set ? group : [group]) if (test(value)) return true;
+  return someWithPrefix(right, prefix, test);
 }
 
 function endsAfter(to: IntervalEnd, key: string): boolean {

@@ -30,6 +30,8 @@ const HEADER_BYTES = 16;
 export interface Statement {
   /** The name of a function or procedure. Its last input is `seen`, which `Database` supplies. */
   readonly name: string;
+  /** A query to run in place of a function. Its last parameter is `seen` too. */
+  readonly text?: string;
   /** A procedure returns its response in one more parameter. */
   readonly isProcedure?: boolean;
   /** False if the statement can be repeated after an unknown outcome. */
@@ -217,7 +219,7 @@ export class Database {
     const { name, hint = "", isProcedure = false, isWrite, changesKeys = isWrite && isProcedure } = statement;
     if (!changesKeys || hint === null || !connection.isOwnSession || (hint === "" && !this.#hinted.has(connection))) {
       return await connection.query(
-        this.#textOf(statement, values.length, false),
+        statement.text ?? this.#textOf(statement, values.length, false),
         values,
         `quorate_${name}${statement.maxResponseBytes ?? ""}`,
       );

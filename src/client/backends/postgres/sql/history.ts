@@ -3,7 +3,7 @@ import { PINNED_PLANS, RAISED, type Schema, USE_READ_COMMITTED } from "./schema.
 import { MAX_PREFIX_BYTES } from "./tables.ts";
 
 /** `changes` stops at the first revision after this many bytes. */
-const MAX_CHANGES_BYTES = 2 << 20;
+export const MAX_CHANGES_BYTES: number = 2 << 20;
 /** Automatic compaction keeps at least this many revisions, and deletes at most this many rows at a time. */
 export const MIN_REVISIONS_KEPT = 1_000;
 export const MAX_ROWS_COMPACTED = 5_000;

@@ -1,0 +1,129 @@
+/**
+ * Reads the log for watches: by their ranges if they are few, and otherwise by the prefixes of its rows, so that a read
+ * depends on what was written and not on what is watched.
+ */
+import type { Clock } from "../../../../environment.ts";
+import type { ByteString, WatchEvent } from "../../../../shared/wire/kv.ts";
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import type { Database, Response, Statement } from "../connection/database.ts";
+import { changesByPrefix } from "../sql/changes-by-prefix.ts";
+import { MAX_PREFIX_BYTES } from "../sql/tables.ts";
+import { bigintArray, byteaArray, bytesOf, decodeEvents, Reader } from "./wire.ts";
+
+const CHANGES: Statement = { name: "changes", isWrite: false, kind: "urgent" };
+const READ_TIMEOUT_MS = 5_000;
+/** A revision is read as a whole, and one that deletes a range can have 1 GiB. */
+const LARGE_READ_TIMEOUT_MS = 120_000;
+/** Later than every revision. */
+export const NEVER: number = Number.MAX_SAFE_INTEGER;
+
+export interface Changes {
+  /** The store's revision. */
+  readonly revision: number;
+  readonly compacted: number;
+  /** The events are complete up to this revision. They may include keys that were not asked for. */
+  readonly covered: number;
+  readonly events: readonly WatchEvent[];
+}
+
+/** Selects the rows with one prefix. */
+export interface RowFilter {
+  readonly prefix: ByteString;
+  readonly afterRevision: number;
+  /** Every wanted key in these rows starts with it. */
+  readonly keyStart: ByteString;
+}
+
+interface Page extends Omit<Changes, "events"> {
+  readonly rows: readonly Buffer[];
+  /** The last revision of each prefix that had no filter. */
+  readonly others: ReadonlyMap<ByteString, number>;
+}
+
+/** The same as the SQL function `log_prefix`. */
+export function logPrefix(key: ByteString): ByteString {
+  const at = key.indexOf("//");
+  return key.slice(0, Math.min(MAX_PREFIX_BYTES, at < 0 ? 8 : at + 3));
+}
+
+export class LogReader {
+  readonly #database: Database;
+  readonly #clock: Clock;
+  readonly #isWanted: () => boolean;
+  readonly #byPrefix: Statement;
+
+  /** @param isWanted whether to repeat a read that has timed out */
+  constructor(database: Database, clock: Clock, isWanted: () => boolean) {
+    this.#database = database;
+    this.#clock = clock;
+    this.#isWanted = isWanted;
+    this.#byPrefix = { ...CHANGES, name: "changes_by_prefix", text: changesByPrefix(database.schema) };
+  }
+
+  async byRanges(since: number, keys: readonly ByteString[], ends: readonly ByteString[]): Promise<Changes> {
+    const { header, body, rows } = await this.#call(CHANGES, since, [byteaArray(keys), byteaArray(ends)]);
+    return {
+      revision: header.revision,
+      compacted: body.number(),
+      covered: new Reader(bytesOf(rows.at(-1)?.[0])).number(),
+      events: decodeEvents(rows.slice(1, -1).map(([row]) => bytesOf(row))),
+    };
+  }
+
+  /**
+   * @param expected the prefixes that have probably changed. If a watched one is missing, a second statement reads it.
+   * @param filterOf returns null for a prefix that is not watched
+   */
+  async byPrefixes(
+    since: number,
+    expected: readonly ByteString[],
+    filterOf: (prefix: ByteString) => RowFilter | null,
+  ): Promise<Changes> {
+    const filters = expected.flatMap((prefix) => filterOf(prefix) ?? []);
+    const first = await this.#page(since, NEVER, filters);
+    const missed = [...first.others].flatMap(([prefix, last]) => {
+      const filter = filterOf(prefix);
+      return filter !== null && last > filter.afterRevision ? filter : [];
+    });
+    if (missed.length === 0) return { ...first, events: decodeEvents(first.rows) };
+    const { revision, compacted, covered, rows } = await this.#page(since, first.covered, missed);
+    const events = decodeEvents([...first.rows, ...rows]).filter(({ kv }) => kv.modRevision <= covered);
+    // Later writes have their own notifications, but a new watch must not start in a history that has just ended.
+    return { revision: compacted > first.revision ? revision : first.revision, compacted, covered, events };
+  }
+
+  async #page(since: number, until: number, filters: readonly RowFilter[]): Promise<Page> {
+    const response = await this.#call(this.#byPrefix, since, [
+      until,
+      byteaArray(filters.map(({ prefix }) => prefix)),
+      bigintArray(filters.map(({ afterRevision }) => afterRevision)),
+      byteaArray(filters.map(({ keyStart }) => keyStart)),
+    ]);
+    const rows: Buffer[] = [];
+    const others = new Map<ByteString, number>();
+    let last = 0;
+    for (const [events = null, prefix = null, revision] of response.rows.slice(2)) {
+      last = Math.max(last, Number(revision));
+      if (events !== null) rows.push(bytesOf(events));
+      if (prefix !== null) others.set(bytesOf(prefix).toString("latin1"), Number(revision));
+    }
+    const { revision } = response.header;
+    return { revision, compacted: response.body.number(), covered: last || Math.min(until, revision), rows, others };
+  }
+
+  /** Doubles the timeout while a read times out although the server responds to one without events. */
+  async #call(statement: Statement, since: number, values: readonly unknown[]): Promise<Response> {
+    const read = async (after: number, timeoutMs: number): Promise<Response> => {
+      using ctx = OperationContext.forRequest(this.#clock, { label: "watch", timeoutMs }, () => undefined);
+      return await this.#database.call(statement, [after, ...values], ctx);
+    };
+    for (let timeoutMs = READ_TIMEOUT_MS; ; timeoutMs = Math.min(2 * timeoutMs, LARGE_READ_TIMEOUT_MS)) {
+      try {
+        return await read(since, timeoutMs);
+      } catch (error) {
+        if (!hasCode(error, "TIMEOUT") || !this.#isWanted()) throw error;
+        await read(NEVER, READ_TIMEOUT_MS);
+      }
+    }
+  }
+}
