@@ -48,7 +48,7 @@ export class PostgresQuorate extends Quorate {
 
   /** @internal Moves what was committed while no client was connected, so that counts and lists include it. */
   async catchUp(): Promise<this> {
-    await this.#mover.catchUp();
+    if (this.#store.poller.hasSeenRows) await this.#mover.catchUp();
     return this;
   }
 

@@ -1,25 +1,30 @@
 /** Connects a store: checks the server, creates the schema, and starts the background work. */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import type { OperationContext } from "../../context/operation-context.ts";
+import { OperationContext } from "../../context/operation-context.ts";
 import { connectWithTimeout } from "../../drivers/connect.ts";
-import { type Durability, readDurability } from "./connection/durability.ts";
+import { endsWithin } from "../../work/shutdown.ts";
+import { type Durability, durabilityOf, readDurability } from "./connection/durability.ts";
 import { classify, IDLE_SESSION_TIMEOUT, remedyFor, sqlStateOf } from "./connection/errors.ts";
 import { checkInboxIds } from "./connection/inbox-ids.ts";
-import { ensureSchema } from "./connection/migrate.ts";
+import { type Connecting, ensureSchema } from "./connection/migrate.ts";
 import type { Connection } from "./connection/pg.ts";
 import type { Pool } from "./connection/pool.ts";
 import { checkSubscriptions } from "./connection/subscriptions.ts";
-import { diallerFor, type PostgresTarget } from "./connection/target.ts";
+import { type ServerSurvey, surveyServer, surveyTables } from "./connection/survey.ts";
+import { type Dialler, diallerFor, type PostgresTarget } from "./connection/target.ts";
 import type { PostgresOptions } from "./options.ts";
 import { schemaOf } from "./schema-option.ts";
 import { findPending } from "./sql/v4/pending-index.ts";
 import { DEFAULT_MAX_REQUEST_BYTES } from "./store/check-txn.ts";
 import { PendingIndex } from "./store/pending-index.ts";
-import { PostgresStore } from "./store/postgres-store.ts";
+import { PostgresStore, type PostgresStoreSettings } from "./store/postgres-store.ts";
 
 const MIN_SERVER_VERSION = 14;
 const SETUP_ATTEMPTS = 5;
+/** How long `connect` waits for the second connection after the checks, and how long that may take to open. */
+const SPARE_WAIT_MS = 1_000;
+const SPARE_TIMEOUT_MS = 30_000;
 
 export interface OpenedStore {
   readonly store: PostgresStore;
@@ -48,18 +53,15 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
   return await connectWithTimeout(dialler.name, options, async (ctx, note) => {
     const store = new PostgresStore(settings);
     try {
-      const { durability, isPending } = await withReconnect(store.database.pool, ctx, async (connection) => {
-        await checkServer(connection, dialler.name);
-        dialler.isDirect = await connection.isDirect();
-        if (dialler.isDirect) await connection.limitStalls();
-        await checkSubscriptions(connection, settings.schema, store.clock);
-        await ensureSchema(connection, settings.schema, { clock: store.clock, ctx, note });
-        await checkInboxIds(connection, settings.schema, store.clock, false);
-        await store.guards.readRole(connection);
-        const pending = await connection.query(findPending(settings.schema));
-        return { durability: await readDurability(connection), isPending: pending.length > 0 };
+      const { clock, database } = store;
+      let spare: Promise<unknown> | undefined;
+      const { durability, isPending, compactsNow } = await withReconnect(database.pool, ctx, (connection) => {
+        spare ??= openSpare(store, dialler);
+        return check(connection, store, settings, { clock, ctx, note });
       });
-      await store.start(ctx);
+      if (spare !== undefined)
+        await endsWithin(clock, spare, { timeoutMs: Math.min(SPARE_WAIT_MS, ctx.remainingMs / 4) });
+      await store.start(ctx, compactsNow);
       const direct = dialler.isDirect === true ? dialler : settings.listenDialler;
       const pendingIndex = isPending ? new PendingIndex(store, settings.schema, direct) : null;
       return { store, durability, pendingIndex, close: () => store.close() };
@@ -70,6 +72,41 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
       throw classified.code === "UNAVAILABLE" && remedyFor(error) === undefined ? error : classified;
     }
   });
+}
+
+/** Checks the server and the schema, and creates, upgrades or repairs the latter. */
+async function check(
+  connection: Connection,
+  { clock, guards }: PostgresStore,
+  { dialler, schema, historyMs }: PostgresStoreSettings,
+  connecting: Connecting,
+): Promise<{ readonly durability: Durability; readonly isPending: boolean; readonly compactsNow: boolean }> {
+  const server = await surveyServer(connection, schema);
+  checkServer(server, dialler.name);
+  dialler.isDirect = connection.isOwnSession;
+  guards.role = server.role;
+  const tables = await surveyTables(connection, schema, server, historyMs);
+  if (tables?.hasSubscriptions !== false) await checkSubscriptions(connection, schema, clock);
+  if (tables === null) await ensureSchema(connection, schema, connecting);
+  if (tables?.hasInboxRows !== false) await checkInboxIds(connection, schema, clock, false);
+  return {
+    isPending: tables?.isIndexPending ?? (await connection.query(findPending(schema))).length > 0,
+    durability:
+      tables === null
+        ? await readDurability(connection)
+        : durabilityOf(server.hasFsync, server.standbyNames, tables.standbys),
+    compactsNow: tables?.isCompactionOverdue ?? true,
+  };
+}
+
+/** Opens the second connection during the checks, because a first write needs a lease and a read at the same time. */
+async function openSpare({ clock, database, lifetime }: PostgresStore, dialler: Dialler): Promise<void> {
+  using ctx = new OperationContext(clock, { timeoutMs: SPARE_TIMEOUT_MS }, lifetime);
+  const setUp = async (connection: Connection): Promise<void> => {
+    if (dialler.isDirect !== false && !connection.isOwnSession) await connection.setUp();
+  };
+  // The call that needs the connection tries again, and reports the failure.
+  await database.pool.use(ctx, setUp).catch(() => undefined);
 }
 
 /** Repeats `setUp` if its connection is closed midway, as by `idle_session_timeout` while a starting process is busy. */
@@ -93,16 +130,12 @@ async function withReconnect<T>(
   }
 }
 
-async function checkServer(connection: Connection, server: string): Promise<void> {
-  const [[version, isReadOnly] = []] = await connection.query(
-    "SELECT current_setting('server_version_num'), current_setting('transaction_read_only')",
-  );
-  const major = Math.floor(Number(version) / 10_000);
+function checkServer({ major, isReadOnly }: ServerSurvey, server: string): void {
   if (major < MIN_SERVER_VERSION) {
     const message = `${server} is version ${major}: Quorate needs ${MIN_SERVER_VERSION} or newer`;
     throw new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message);
   }
-  if (isReadOnly === "on") {
+  if (isReadOnly) {
     const message = `${server} is a standby, or has default_transaction_read_only set: connect to a writable primary`;
     throw new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, message);
   }

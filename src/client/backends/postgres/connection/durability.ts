@@ -18,9 +18,15 @@ export async function readDurability(connection: Connection): Promise<Durability
   const [[fsync, standbyNames] = []] = await connection.query(
     "SELECT current_setting('fsync'), current_setting('synchronous_standby_names')",
   );
-  const fenceSurvivesRestart = fsync === "on";
-  if (!fenceSurvivesRestart || !standbyNames) return { fenceSurvivesRestart, fenceSurvivesFailover: false };
-  return { fenceSurvivesRestart, fenceSurvivesFailover: waitsForAll(standbyNames, await countStandbys(connection)) };
+  const standbys = fsync === "on" && standbyNames ? await countStandbys(connection) : 0;
+  return durabilityOf(fsync === "on", standbyNames ?? "", standbys);
+}
+
+export function durabilityOf(hasFsync: boolean, standbyNames: string, standbys: number): Durability {
+  return {
+    fenceSurvivesRestart: hasFsync,
+    fenceSurvivesFailover: hasFsync && standbyNames !== "" && waitsForAll(standbyNames, standbys),
+  };
 }
 
 /**
@@ -35,11 +41,12 @@ export function waitsForAll(standbyNames: string, connected: number): boolean {
 }
 
 /** Uses only columns that every role may see. A logical replication client is connected to a database. */
+export const COUNT_STANDBYS =
+  "SELECT count(*) FROM pg_stat_replication JOIN pg_stat_activity a USING (pid) WHERE a.datid IS NULL";
+
 async function countStandbys(connection: Connection): Promise<number> {
   try {
-    const [[count] = []] = await connection.query(
-      "SELECT count(*) FROM pg_stat_replication JOIN pg_stat_activity a USING (pid) WHERE a.datid IS NULL",
-    );
+    const [[count] = []] = await connection.query(COUNT_STANDBYS);
     return Number(count);
   } catch (error) {
     if (sqlStateOf(error) === "42501") return Number.POSITIVE_INFINITY;

@@ -85,17 +85,25 @@ export class Connection {
   }
 
   /**
-   * Makes the server close the connection if this process stops reading. A blocked server process keeps its snapshot and
-   * its position in the queue of notifications. This changes the session, so it is not for a transaction pooler.
-   * It also finds out whether the session can keep prepared statements.
+   * Changes the session's settings unless a pooler may share it, and finds out whether it can keep prepared statements.
+   *
+   * The server then closes the connection if this process stops reading: a blocked server process keeps its snapshot and its
+   * position in the queue of notifications. And a query that is prepared while a table is almost empty still uses its index.
+   * @param columns further expressions to return
+   * @param isExclusive whether a pooler is known to be in session mode
    */
-  async limitStalls(): Promise<void> {
-    const [[pid, version] = []] = await this.query(
-      `SELECT pg_backend_pid(), current_setting('server_version_num'),
-        CASE WHEN current_setting('tcp_user_timeout') = '0' THEN set_config('tcp_user_timeout', '${STALL_MS}', false) END`,
+  async setUp(columns: readonly string[] = [], isExclusive: boolean = false): Promise<Row> {
+    const isOwn = `pg_backend_pid() = ${this.client.processID ?? 0}`;
+    const settings = `concat(
+      CASE WHEN ${isOwn} THEN set_config('enable_seqscan', 'off', false) || set_config('jit', 'off', false) END,
+      CASE WHEN (${isExclusive} OR ${isOwn}) AND current_setting('tcp_user_timeout', true) = '0'
+        THEN set_config('tcp_user_timeout', '${STALL_MS}', false) END)`;
+    const [[pid, version, , ...rest] = []] = await this.query(
+      `SELECT pg_backend_pid(), current_setting('server_version_num'), ${[settings, ...columns].join(", ")}`,
     );
     this.isOwnSession = Number(pid) === this.client.processID;
     this.#mayPrepare = this.isOwnSession && replansCalls(Number(version));
+    return rest;
   }
 
   /** Lets the process exit although the connection is open. */

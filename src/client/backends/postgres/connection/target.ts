@@ -86,7 +86,7 @@ function diallerOf({ Client, config, address }: Configured, prepare?: (client: P
         dialler.isAtLimit = false;
         connection.unref();
         await prepare?.(connection.client);
-        if (dialler.isDirect === true) await connection.limitStalls();
+        if (dialler.isDirect === true) await connection.setUp();
       };
       return { connection, opened: open() };
     },

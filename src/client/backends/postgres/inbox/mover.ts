@@ -142,7 +142,10 @@ export class Mover implements TaskInbox {
     const { store, lifetime } = this.#context;
     const { clock } = store;
     using running = new OperationContext(clock, {}, lifetime);
-    for (let reportAt = clock.now() + IDLE_POLL_MS; !running.isDone; ) {
+    let reportAt = clock.now() + IDLE_POLL_MS;
+    // The store has just polled.
+    if (!store.poller.hasSeenRows) await this.#sleep(IDLE_POLL_MS, running);
+    while (!running.isDone) {
       try {
         await store.activity.untilActive(running);
         if (clock.now() >= reportAt) {

@@ -8,7 +8,6 @@ import { BlockedError } from "../../../connection/errors.ts";
 import { formatKey } from "../../../connection/remote/remote-store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Response, Statement } from "../connection/database.ts";
-import type { Connection } from "../connection/pg.ts";
 
 const END_GUARDS: Statement = { name: "end_guards", isWrite: false, kind: "urgent" };
 const WARN_AFTER_MS = 1_000;
@@ -49,11 +48,6 @@ export class Guards {
     this.#clock = clock;
     this.#random = random;
     this.timeoutMs = timeoutMs;
-  }
-
-  async readRole(connection: Connection): Promise<void> {
-    const [[role] = []] = await connection.query("SELECT current_user");
-    this.role = role ?? "";
   }
 
   /**

@@ -89,7 +89,8 @@ export class Maintenance {
     return dueMs;
   }
 
-  start(): void {
+  /** @param compactsNow set if compaction is overdue, as in a store with only short-lived clients */
+  start(compactsNow: boolean): void {
     void this.repeat("lease expiry", EXPIRY_CHECK_MS, async (ctx) => {
       const dueMs = this.#noExpiryUntil - this.#store.clock.now();
       return dueMs > 0 ? dueMs : await this.expireLeases(ctx);
@@ -105,10 +106,15 @@ export class Maintenance {
       },
       STALL_CHECK_MS,
     );
-    void this.repeat("compaction", COMPACTION_CHECK_MS, async (ctx) => {
-      const { body } = await this.#store.database.call(COMPACT, [Math.ceil(this.#historyMs)], ctx);
-      return body.number() === 1 ? 0 : COMPACTION_CHECK_MS;
-    });
+    void this.repeat(
+      "compaction",
+      COMPACTION_CHECK_MS,
+      async (ctx) => {
+        const { body } = await this.#store.database.call(COMPACT, [Math.ceil(this.#historyMs)], ctx);
+        return body.number() === 1 ? 0 : COMPACTION_CHECK_MS;
+      },
+      compactsNow ? 0 : COMPACTION_CHECK_MS,
+    );
   }
 
   async endStalledClients(stalledMs: number, ctx: OperationContext): Promise<void> {
@@ -125,7 +131,7 @@ export class Maintenance {
   /**
    * Repeats a step while the client is active, until the store closes. It does not keep the process alive.
    * @param step returns the time until it is due again
-   * @param dueMs by default the first step comes early, so that short-lived clients also compact
+   * @param dueMs the time until the first step
    */
   async repeat(
     label: string,

@@ -180,7 +180,7 @@ export class Notifications {
     // The server sends pending notifications before it ends a response.
     await connection.query("SELECT 1");
     if (received === 0) throw new Error("no notification arrives; give a direct URL of the same database");
-    await connection.limitStalls();
+    await connection.setUp([], true);
     await this.#subscribe(connection);
   }
 

@@ -29,6 +29,8 @@ export interface PollListener {
 }
 
 export class Poller {
+  /** Whether the last poll found rows in the inbox. */
+  hasSeenRows = false;
   readonly #database: Database;
   readonly #dialler: Dialler;
   readonly #listener: PollListener;
@@ -67,6 +69,7 @@ export class Poller {
     const encoded = body.byteString(body.int());
     if (waitMs > 0) this.#known = encoded;
     const routes = JSON.parse(Buffer.from(encoded, "latin1").toString()) as string[];
+    this.hasSeenRows = routes.length > 0;
     const result = { revision, notifies, expiryMs, routes };
     this.#listener.onResult(result, waitMs === 0 && stepMs > 0);
     return result;

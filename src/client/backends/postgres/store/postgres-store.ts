@@ -178,13 +178,13 @@ export class PostgresStore implements ObservedStore {
   }
 
   /** Deletes the leases that expired while no client was connected, and starts the background work. */
-  async start(ctx: OperationContext): Promise<void> {
+  async start(ctx: OperationContext, compactsNow: boolean): Promise<void> {
     await this.maintenance.catchUp(this.#settings.timeoutMs / 2, ctx);
     this.progress.pingWith((ping) => {
       this.activity.touch();
       return this.poller.poll(ping);
     });
-    this.maintenance.start();
+    this.maintenance.start(compactsNow);
   }
 
   range(request: RangeRequest, options?: ReadOptions): Promise<Reply<RangeResult>> {
