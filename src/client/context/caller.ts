@@ -9,8 +9,13 @@ import type { CallOptions } from "./call-options.ts";
 export interface Caller {
   /** Whether the write must no longer be sent. Once true, it stays true. */
   readonly hasGivenUp: boolean;
+  /** Whether other calls may overtake the write. */
+  readonly isBackground?: boolean;
   throwIfGivenUp(): void;
 }
+
+/** The caller of a write that no call of the application waits for, and whose order among other writes does not matter. */
+export const BACKGROUND_CALLER: Caller = { hasGivenUp: false, isBackground: true, throwIfGivenUp: () => undefined };
 
 /** A symbol, so that it is not a public option, and stores that do not know it ignore it. */
 export const CALLER: unique symbol = Symbol("caller");
@@ -36,6 +41,10 @@ export class BatchCaller implements Caller {
 
   constructor(parts: readonly { readonly caller: Caller | undefined }[]) {
     this.#parts = parts;
+  }
+
+  get isBackground(): boolean {
+    return this.#parts.every(({ caller }) => caller?.isBackground);
   }
 
   get hasGivenUp(): boolean {

@@ -2,6 +2,7 @@
  * Like `listAndWatch`, for a range that may be large: reads it in pages, and keeps no copy of it. Without a copy there is
  * no difference to report after a failed watch, so the reader must discard its state and is given the range again.
  */
+import { inBackground } from "../../shared/arguments/background.ts";
 import type { WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
@@ -45,7 +46,7 @@ export async function scanAndWatch(
   signal: AbortSignal,
   { parts = [range], position = { revision: 0 } }: ScanOptions = {},
 ): Promise<void> {
-  using ctx = new OperationContext(store.clock, { signal });
+  using ctx = new OperationContext(store.clock, inBackground({ signal }));
   const backoff = new Backoff(store.random);
   const wasClosed = closedSince(store);
   while (!ctx.isDone) {

@@ -11,6 +11,7 @@
 
 import type { Clock, Random } from "../../../environment.ts";
 import { QuorateError } from "../../../errors.ts";
+import { BACKGROUND } from "../../../shared/arguments/background.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
@@ -47,6 +48,7 @@ import type {
   WatchCall,
   WatchRequest,
 } from "../store.ts";
+import { BackgroundReads } from "./background-reads.ts";
 import { type CallKind, Calls, WRITE } from "./calls.ts";
 import { checkRequest } from "./check-request.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
@@ -102,6 +104,7 @@ export class RemoteStore implements ObservedStore {
   readonly #diallerFor: RemoteStoreOptions["diallerFor"];
   readonly #leases: Leases;
   readonly #watches: Watches;
+  readonly #background = new BackgroundReads(this);
   readonly #states = new States();
   readonly #routing: LeaderRouting;
   /** The Raft term in the latest response to a key-value request. */
@@ -194,16 +197,30 @@ export class RemoteStore implements ObservedStore {
   }
 
   range(request: RangeRequest, options: ReadOptions = {}): Promise<Reply<RangeResult>> {
-    return this.#withAdmission(`get ${formatKey(request.key)}`, options, (ctx) =>
-      readWithConsistency(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
-        this.#send(
-          methods.range,
-          { ...request, serializable },
-          serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
+    return this.#withAdmission(`get ${formatKey(request.key)}`, options, (ctx) => {
+      const send = (): Promise<Reply<RangeResult>> =>
+        readWithConsistency(options.consistency ?? "linearizable", this.#freshness, this.clock, (serializable) =>
+          this.#send(
+            methods.range,
+            { ...request, serializable },
+            serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
+            ctx,
+          ),
+        );
+      if (!ctx.admission?.[BACKGROUND]) return send();
+      const sendAlone = async (): Promise<Reply<TxnResult>> => {
+        const { header, ...result } = await send();
+        return { header, succeeded: true, responses: [{ type: "range", revision: header.revision, result }] };
+      };
+      return this.#background
+        .read(
+          { compare: [], success: [{ type: "range", request }], failure: [] },
+          options.consistency ?? "linearizable",
           ctx,
-        ),
-      ),
-    );
+          sendAlone,
+        )
+        .then(({ header, responses }) => ({ ...(responses[0]?.result as RangeResult), header }));
+    });
   }
 
   put(request: PutRequest, options: CallOptions = {}): Promise<Reply<PutResult>> {
@@ -415,14 +432,16 @@ export class RemoteStore implements ObservedStore {
 
   #readTxn(request: TxnRequest, { consistency }: ReadOptions, ctx: OperationContext): Promise<Reply<TxnResult>> {
     const wanted = canBeSerializable(request) ? (consistency ?? "linearizable") : "linearizable";
-    return readWithConsistency(wanted, this.#freshness, this.clock, (serializable) =>
-      this.#send(
-        methods.txn,
-        withSerializable(request, serializable),
-        serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
-        ctx,
-      ),
-    );
+    const send = (): Promise<Reply<TxnResult>> =>
+      readWithConsistency(wanted, this.#freshness, this.clock, (serializable) =>
+        this.#send(
+          methods.txn,
+          withSerializable(request, serializable),
+          serializable ? SERIALIZABLE_READ : LINEARIZABLE_READ,
+          ctx,
+        ),
+      );
+    return ctx.admission?.[BACKGROUND] ? this.#background.read(request, wanted, ctx, send) : send();
   }
 
   async #send<Request extends object, Result>(

@@ -1,5 +1,6 @@
 /** Estimates the space of task types, queues and topics from key counts and small samples. */
 
+import { inBackground } from "../../../shared/arguments/background.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
@@ -37,7 +38,7 @@ export interface Survey {
  * @param own the prefixes that this client writes. They come first, because its role may cover no others.
  */
 export async function surveySpace(store: Store, own: ReadonlySet<ByteString>): Promise<Survey> {
-  using ctx = new OperationContext(store.clock, { timeoutMs: MAX_MS });
+  using ctx = new OperationContext(store.clock, inBackground({ timeoutMs: MAX_MS }));
   const survey: Survey = { usages: [], isComplete: true, readBytes: 0 };
   const skipDenied = (error: unknown): void => {
     if (!hasCode(error, "PERMISSION_DENIED")) throw error;

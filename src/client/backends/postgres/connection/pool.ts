@@ -1,7 +1,7 @@
 /**
  * A small connection pool whose waits and queries end with an `OperationContext`. It opens few connections unless the
  * load lasts, keeps one from calls for the sake of leases, and makes do with those that it has if the server is full.
- * Background reads have a queue of their own, and leave connections to the other calls.
+ * Background work has a queue of its own, and leaves a connection to the other calls.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
@@ -30,7 +30,7 @@ import type { Dialler } from "./target.ts";
 const LIGHT_CALLS = 2;
 /** A call that has waited this long, or for a quarter of its timeout, opens a connection under any load. */
 const MAX_WAIT_MS = 1_000;
-/** While both wait, this many calls get a connection for each background read. */
+/** While both wait, this many calls get a connection for each background statement. */
 const CALLS_PER_BACKGROUND = 3;
 /** Overdue renewals overlap, each on a connection of its own. The long poll also counts. */
 const MAX_RESERVED = 4;
@@ -52,7 +52,7 @@ const SUSPECT_LATENCIES = 4;
 /** The SQLSTATEs after which a session is still a usable primary: Quorate's own, conflicts and the server's timeouts. */
 const HARMLESS = /^(QR|40|55P03|57014)/;
 
-/** In the order of priority. A background read is a call, and only calls count towards the pool's size. */
+/** In the order of priority. A background statement is a call, and only calls count towards the pool's size. */
 const QUEUES = ["lease", "call", "background", "longPoll"] as const;
 type QueueName = (typeof QUEUES)[number];
 export type Purpose = Exclude<QueueName, "background">;
@@ -147,10 +147,11 @@ export class Pool {
   ): Promise<T> {
     const calledAt = this.#clock.now();
     if (purpose !== "call") this.#reserved = 1;
-    const queue = purpose === "call" && kind === "read" && ctx.admission?.[BACKGROUND] ? "background" : purpose;
+    const isBackground = kind === "read" ? ctx.admission?.[BACKGROUND] : ctx.caller?.isBackground;
+    const queue = purpose === "call" && isBackground ? "background" : purpose;
     for (let isRetry = false; ; isRetry = true) {
       if (this.#isClosed) throw storeErrors.closed(ctx.what);
-      if (queue === "call") this.#recordDemand(1);
+      if (purpose === "call") this.#recordDemand(1);
       const isNext = isRetry || this.#waiting[queue].size === 0;
       const free = isNext ? this.#lend(queue, false) : null;
       const given = free ?? (await this.#wait(queue, ctx, isRetry ? "urgent" : kind, sharer));
@@ -322,13 +323,14 @@ export class Pool {
   }
 
   #recordDemand(arriving: 0 | 1): void {
-    this.#demand.record(this.#loans.call.size + this.#waiting.call.size + arriving > LIGHT_CALLS, arriving > 0);
+    const { call, background } = this.#waiting;
+    this.#demand.record(this.#loans.call.size + call.size + background.size + arriving > LIGHT_CALLS, arriving > 0);
   }
 
   /** Returns null if the caller has to wait. */
   #lend(queue: QueueName, isOverdue: boolean): Loan | null {
     const isBackground = queue === "background";
-    if (isBackground && this.#backgroundLoans.size >= (isOverdue ? Math.max(1, this.#size - 1) : 1)) return null;
+    if (isBackground && this.#backgroundLoans.size >= this.#backgroundLimit(isOverdue)) return null;
     const purpose = isBackground ? "call" : queue;
     // The monotonic clock may stop while a virtual machine is suspended.
     const now = this.#clock.wallClock();
@@ -351,6 +353,11 @@ export class Pool {
     this.#all.add(connection);
     this.#loans[purpose].add(loan);
     return loan;
+  }
+
+  #backgroundLimit(isOverdue: boolean): number {
+    const available = this.limit.refusal === null ? this.#size : Math.min(this.#size, this.#all.size - this.#reserved);
+    return isOverdue || this.#isEager || this.#demand.isHigh ? Math.max(1, available - 1) : 1;
   }
 
   #chooseForCall(isFull: boolean, isOverdue: boolean): Idle | "new" | undefined {

@@ -6,14 +6,9 @@
  * bound is repeated alone. So are all reads of a statement that fails or has too large a response, which gives each its own error.
  */
 import type { Clock } from "../../../../environment.ts";
-import {
-  type RangeRequest,
-  type RequestOp,
-  SortTarget,
-  type TxnRequest,
-  type TxnResult,
-} from "../../../../shared/wire/kv.ts";
+import { type RequestOp, SortTarget, type TxnRequest, type TxnResult } from "../../../../shared/wire/kv.ts";
 import { hasFilters } from "../../../../shared/wire/range-rules.ts";
+import { shareOf, wantsMoreRows, withFewRows } from "../../../connection/shared-read-bounds.ts";
 import type { Reply } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Database, Send, Statement } from "../connection/database.ts";
@@ -25,12 +20,10 @@ import { txnResult } from "./results.ts";
 
 const MAX_READS = 64;
 const MAX_OPS = 1_024;
-const MAX_REQUEST_BYTES = 128 * 1024;
 const MAX_RESPONSE_BYTES = 128 * 1024;
 /** The part of a statement that one read may take. A larger read gains little from sharing. */
 const MAX_SHARE = 1 / 8;
-/** The keys that a shared statement returns and counts for one range. */
-const MAX_ROWS = 64;
+/** The keys that a shared statement counts for one range. */
 const MAX_COUNT = 1_024;
 /** A read of the past scans the later revisions. */
 const MAX_REVISIONS_BEHIND = 1_000;
@@ -79,7 +72,7 @@ export class SharedReads {
     const reads: Read[] = [];
     let used = 0;
     const add = (read: Read): "take" | "skip" | "stop" => {
-      const share = shareOf(read.request);
+      const share = shareOf(read.request, MAX_OPS);
       if (read.isAlone || share > MAX_SHARE || !this.#canBeBounded(read.request)) return "skip";
       if (reads.length >= this.#maxReads || used + share > 1) return "stop";
       used += share;
@@ -145,31 +138,12 @@ export class SharedReads {
   }
 }
 
-/** Returns the part of a statement's operations or bytes that a request takes. */
-function shareOf({ compare, success, failure }: TxnRequest): number {
-  const ops = [...success, ...failure];
-  let bytes = 0;
-  for (const { key, value } of compare) bytes += key.length + value.length;
-  for (const op of ops) {
-    if (op.type === "range") bytes += op.request.key.length + (op.request.rangeEnd || op.request.key).length;
-  }
-  return Math.max((compare.length + ops.length) / MAX_OPS, bytes / MAX_REQUEST_BYTES);
-}
-
-function wantsMoreRows({ limit }: RangeRequest): boolean {
-  return limit <= 0 || limit > MAX_ROWS;
-}
-
 function bounded(op: RequestOp): RequestOp {
   if (op.type === "txn") {
     const { compare, success, failure } = op.request;
     return { type: "txn", request: { compare, success: success.map(bounded), failure: failure.map(bounded) } };
   }
   if (op.type !== "range" || op.request.rangeEnd === "") return op;
-  const { request } = op;
-  const limit = wantsMoreRows(request) ? MAX_ROWS : request.limit;
-  const maxCount = Math.min(MAX_COUNT, countBound(request));
-  // Only a request with a limit of its own skips the keys without a lease.
-  const leasedOnly = request.leasedOnly === true && request.limit > 0;
-  return { type: "range", request: { ...request, limit, maxCount, leasedOnly } };
+  const maxCount = Math.min(MAX_COUNT, countBound(op.request));
+  return { type: "range", request: { ...withFewRows(op.request), maxCount } };
 }

@@ -10,6 +10,7 @@
 
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
+import { BACKGROUND_CALLER } from "../../../context/caller.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, type Reads, type Results, readNamed, resultsOf } from "../../../kv/multi-read.ts";
 import { comparison, getOp, prefixEnd, putOp } from "../../../kv/requests.ts";
@@ -156,6 +157,7 @@ export class Scanner {
     ];
     const { responses, revision } = await this.#batcher.add({
       guard: formatGuard(this.#layout),
+      caller: BACKGROUND_CALLER,
       request: { compare: [], success, failure: [] },
     });
     const found = responses === null ? undefined : resultsOf(consumers, responses.slice(-1)).kvs;
@@ -168,7 +170,7 @@ export class Scanner {
     const { registrations, settings } = this.#layout;
     const compare = [comparison(registrations, { createRevision: 0 }, "=", prefixEnd(registrations))];
     const request = { compare, success: [putOp(settings, encoded)], failure: [] };
-    this.#batcher.add({ guard: formatGuard(this.#layout), request }).catch(() => undefined);
+    this.#batcher.add({ guard: formatGuard(this.#layout), caller: BACKGROUND_CALLER, request }).catch(() => undefined);
   }
 
   /** Sets the messages that `claim` leaves in the queue. Call it between claims. */

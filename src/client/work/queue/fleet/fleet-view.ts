@@ -8,6 +8,7 @@
  * A task worker always watches `u/`. A queue's consumer reads it with each scan until it is part of a fleet.
  * Ranks are hints, on which consumers may briefly disagree. `delays.ts` turns them into delays.
  */
+import { inBackground } from "../../../../shared/arguments/background.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { clusterGeneration } from "../../../connection/cluster-change.ts";
 import type { Store } from "../../../connection/store.ts";
@@ -53,7 +54,7 @@ export class FleetView {
   /** Resolves when `signal` is aborted or the store is closed. */
   async watch(signal: AbortSignal): Promise<void> {
     this.isWatched = true;
-    const states = listAndWatch(this.#store, prefixRange(this.#layout.consumers), { signal });
+    const states = listAndWatch(this.#store, prefixRange(this.#layout.consumers), inBackground({ signal }));
     let previous = 0;
     for await (const { kvs, generation, revision } of states) {
       // The watch's own revisions decrease only after a restore.

@@ -10,6 +10,7 @@
  *
  * The watches follow the cluster's leader, which sees commits before the other members.
  */
+import { inBackground } from "../../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { Store } from "../../../connection/store.ts";
 import { type KeyRange, listAndWatch, type RangeState } from "../../../kv/list-and-watch.ts";
@@ -132,7 +133,7 @@ export class Notifications {
   async #watch(range: KeyRange, signal: AbortSignal): Promise<void> {
     const { store, pause, onChange } = this.#watched;
     let isListing = true;
-    for await (const state of listAndWatch(store, range, { signal })) {
+    for await (const state of listAndWatch(store, range, inBackground({ signal }))) {
       if (signal.aborted) return;
       const hasWoken = this.#applyWakeUps(state, isListing);
       const hasChanged = range.rangeEnd !== "" && this.#applyControlKeys(state, isListing);

@@ -6,7 +6,9 @@
  *
  *     the store's revision, if it has been still ─▶ comparisons, which return no keys ─▶ a read of each queue
  */
+
 import type { Deferral, Scheduled } from "../../../../environment.ts";
+import { inBackground } from "../../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { Compare } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
@@ -23,7 +25,7 @@ const READS_PER_CONSUMER = 5;
 const COMPARISONS_PER_CONSUMER = 3;
 /** Fewer empty queues are read with the others, which saves a request. */
 const MIN_COMPARED = 8;
-const CALL = { consistency: "linearizable" } as const;
+const CALL = inBackground({ consistency: "linearizable" } as const);
 const FIRST_KEY = { keysOnly: true, limit: 1, maxCount: 0 };
 
 export interface IdleConsumer {

@@ -2,6 +2,7 @@
  * Runs a worker's background checks. Checks with the same name run one at a time, and notifications that arrive during
  * a check cause one more. A failed check is repeated with backoff, and a lasting failure is reported as a warning.
  */
+import { BACKGROUND } from "../../../../shared/arguments/background.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { Backoff } from "../../../connection/backoff.ts";
@@ -24,6 +25,8 @@ export class CheckLoop {
   readonly #typeContext: TaskTypeContext;
   readonly #action: string;
   readonly #check: Check;
+  /** Whether no task waits for the checks. */
+  readonly #isBackground: boolean;
   /** One for each runner. An idle loop has nothing to abort. */
   readonly #contexts: OperationContext[] = [];
   #isClosed = false;
@@ -34,7 +37,13 @@ export class CheckLoop {
   #next: string[] = [];
 
   /** @param action completes the warning "its worker cannot ..." */
-  constructor(typeContext: TaskTypeContext, action: string, check: Check) {
+  constructor(
+    typeContext: TaskTypeContext,
+    action: string,
+    check: Check,
+    { isBackground = false }: { readonly isBackground?: boolean } = {},
+  ) {
+    this.#isBackground = isBackground;
     this.#typeContext = typeContext;
     this.#action = action;
     this.#check = check;
@@ -67,7 +76,7 @@ export class CheckLoop {
   }
 
   async #run(): Promise<void> {
-    using ctx = new OperationContext(this.#typeContext.store.clock);
+    using ctx = new OperationContext(this.#typeContext.store.clock, { [BACKGROUND]: this.#isBackground });
     this.#contexts.push(ctx);
     for (let name = this.#dequeue(); name !== undefined && !ctx.isDone; name = this.#dequeue()) {
       const isAgain = await this.#checkWithRetries(name, ctx);

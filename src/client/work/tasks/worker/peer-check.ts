@@ -36,7 +36,7 @@ export class PeerCheck implements Service {
     this.#fleet = fleet;
     this.#keeper = new SettingsKeeper(parts.typeContext, parts.settings);
     const action = "check the versions and settings of the other workers";
-    this.#loop = new CheckLoop(parts.typeContext, action, (_, ctx) => this.#check(ctx));
+    this.#loop = new CheckLoop(parts.typeContext, action, (_, ctx) => this.#check(ctx), { isBackground: true });
   }
 
   onFleetChange(): void {

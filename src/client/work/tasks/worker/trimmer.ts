@@ -50,16 +50,21 @@ export function startTrimming(
   let horizon = 0;
   let skipped = 0;
   let timer: Scheduled | undefined;
-  const loop = new CheckLoop(typeContext, "delete the tasks beyond keepLatest", async (_, ctx) => {
-    if (horizon > 0 && skipped++ >= fleet.delayFor("trim", "keepLatest")) {
-      await trim(typeContext, keep, horizon, ctx);
-      skipped = 0;
-    }
-    horizon = (await ctx.race(store.range(rangeRequest(keys.records), ctx.callOptions()))).header.revision;
-    timer = store.clock.after(ROUND_MS, () => loop.notify(""));
-    timer.deferrable?.({ unchangedMs: ROUND_MS });
-    return false;
-  });
+  const loop = new CheckLoop(
+    typeContext,
+    "delete the tasks beyond keepLatest",
+    async (_, ctx) => {
+      if (horizon > 0 && skipped++ >= fleet.delayFor("trim", "keepLatest")) {
+        await trim(typeContext, keep, horizon, ctx);
+        skipped = 0;
+      }
+      horizon = (await ctx.race(store.range(rangeRequest(keys.records), ctx.callOptions()))).header.revision;
+      timer = store.clock.after(ROUND_MS, () => loop.notify(""));
+      timer.deferrable?.({ unchangedMs: ROUND_MS });
+      return false;
+    },
+    { isBackground: true },
+  );
   const close = (): void => {
     loop.close();
     timer?.cancel();
