@@ -10,7 +10,7 @@
  * into one update. The same happens when the cluster is replaced or restored, and the revision may then decrease.
  */
 
-import { type BackgroundOption } from "../../shared/arguments/background.ts";
+import { BACKGROUND, type BackgroundOption } from "../../shared/arguments/background.ts";
 import type { ByteString, KeyValue, WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
@@ -46,12 +46,12 @@ export interface RangeState {
 export async function* listAndWatch(
   store: Store,
   range: KeyRange,
-  { background = false, ...call }: WatchCall & BackgroundOption = {},
+  { signal, background = false, [BACKGROUND]: yields = false }: WatchCall & BackgroundOption = {},
   without: readonly WatchEvent["type"][] = [],
 ): AsyncGenerator<RangeState, void, undefined> {
   const kvs = new Map<ByteString, KeyValue>();
   const watching = new AbortController();
-  using ctx = new OperationContext(store.clock, call);
+  using ctx = new OperationContext(store.clock, { ...(signal && { signal }), [BACKGROUND]: yields });
   const stop = (): void => watching.abort();
   ctx.signal.addEventListener("abort", stop, { once: true });
   const backoff = new Backoff(store.random);
