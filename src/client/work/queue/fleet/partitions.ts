@@ -90,6 +90,8 @@ export class Partitions {
   setIgnoresOwners(ignoresOwners: boolean, now: number): void {
     if (ignoresOwners === this.ignoresOwners) return;
     this.ignoresOwners = ignoresOwners;
+    // Messages of other partitions may come before the announced ones.
+    this.#arrivals = [];
     this.#assign(now);
   }
 
