@@ -12,8 +12,8 @@ import { inBackground } from "../../../../shared/arguments/background.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { clusterGeneration } from "../../../connection/cluster-change.ts";
 import type { Store } from "../../../connection/store.ts";
-import { listAndWatch } from "../../../kv/list-and-watch.ts";
 import { prefixRange } from "../../../kv/requests.ts";
+import { type RangeReader, scanAndWatch, type WatchPosition } from "../../../kv/scan-and-watch.ts";
 import { murmur3 } from "../../../placement/murmur3.ts";
 import { MAX_WEIGHT, type Placement, type PlacementNode } from "../../../placement/placement.ts";
 import { rendezvous } from "../../../placement/rendezvous.ts";
@@ -36,8 +36,8 @@ export class FleetView {
   readonly #store: Store;
   readonly #layout: Layout;
   readonly #listeners: ((now: number) => void)[] = [];
-  /** When `members` was read, by the watch or a registration. Either may be ahead. */
-  #readAt = { generation: 0, revision: 0 };
+  /** Restarts the watch from a listing. Undefined unless `watch` is in progress. */
+  #watchFrom: ((consumers: readonly KeyValue[], revision: number) => void) | undefined;
   #placement: Placement | undefined;
   #admitterIndex: number | undefined;
 
@@ -51,24 +51,33 @@ export class FleetView {
     this.#listeners.push(listener);
   }
 
-  /** Resolves when `signal` is aborted or the store is closed. */
+  /** Watches once the consumer has registered. Resolves when `signal` is aborted, or the watch finds the store closed. */
   async watch(signal: AbortSignal): Promise<void> {
+    if (signal.aborted) return;
+    const { promise, resolve, reject } = Promise.withResolvers<void>();
+    let current: AbortController | undefined;
     this.isWatched = true;
-    const states = listAndWatch(this.#store, prefixRange(this.#layout.consumers), inBackground({ signal }));
-    let previous = 0;
-    for await (const { kvs, generation, revision } of states) {
-      // The watch's own revisions decrease only after a restore.
-      if (revision < previous) this.#readAt.revision = 0;
-      previous = revision;
-      if (this.#advanceTo(generation, revision)) this.#update([...kvs.values()]);
+    this.#watchFrom = (consumers, revision): void => {
+      current?.abort();
+      const own = (current = new AbortController());
+      this.#follow(consumers, revision, own.signal).then(() => own === current && resolve(), reject);
+    };
+    signal.addEventListener("abort", () => resolve(), { once: true });
+    if (this.consumerId !== "") this.#watchFrom([], 0);
+    try {
+      await promise;
+    } finally {
+      this.#watchFrom = undefined;
+      current?.abort(signal.reason);
     }
   }
 
-  /** @param consumers the keys under `u/` at `revision`, unless the response was lost */
+  /** @param consumers the keys under `u/` that the registration has read, unless its response was lost */
   onRegistered(consumerId: ByteString, consumers: readonly KeyValue[] | undefined, revision: number): void {
     this.consumerId = consumerId;
-    if (consumers !== undefined && this.#advanceTo(clusterGeneration(this.#store), revision))
-      this.members = this.#parse(consumers);
+    if (consumers !== undefined) this.members = this.#parse(consumers);
+    // The same transaction may have registered another consumer after that read.
+    this.#watchFrom?.(consumers ?? [], consumers === undefined ? 0 : revision - 1);
     this.#notify();
   }
 
@@ -141,11 +150,27 @@ export class FleetView {
     return (this.#placement ??= rendezvous(this.members));
   }
 
-  /** Returns false if the view is already newer. */
-  #advanceTo(generation: number, revision: number): boolean {
-    if (generation === this.#readAt.generation && revision < this.#readAt.revision) return false;
-    this.#readAt = { generation, revision };
-    return true;
+  /** Applies the changes after `revision` to `consumers`. If it is 0, they are listed first. */
+  #follow(consumers: readonly KeyValue[], revision: number, signal: AbortSignal): Promise<void> {
+    const kvs = new Map(consumers.map((kv) => [kv.key, kv]));
+    const position: WatchPosition = { revision, generation: clusterGeneration(this.#store) };
+    let isPending = false;
+    const apply = (): void => {
+      isPending = false;
+      if (!signal.aborted && position.revision > 0) this.#update([...kvs.values()]);
+    };
+    const reader: RangeReader = {
+      onReset: () => kvs.clear(),
+      onEvent: ({ type, kv }) => {
+        if (type === "put") kvs.set(kv.key, kv);
+        else kvs.delete(kv.key);
+        // The events of one response are applied together.
+        if (!isPending) void Promise.resolve().then(apply);
+        isPending = true;
+      },
+      onScanned: apply,
+    };
+    return scanAndWatch(this.#store, prefixRange(this.#layout.consumers), reader, signal, { position });
   }
 
   /** A missing or invalid prefetch count counts as 1. */

@@ -125,7 +125,7 @@ export class Notifications {
   #closeWatches(except?: ReadonlyMap<string, unknown>): void {
     for (const [key, controller] of this.#watches) {
       if (except?.has(key) === true) continue;
-      controller.abort();
+      controller.abort(this.#watched.signal.reason);
       this.#watches.delete(key);
     }
   }
