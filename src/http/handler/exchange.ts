@@ -5,8 +5,9 @@
  * Each request has its own connection. A server can close an idle connection just as it is reused, which looks the same
  * as a crash during the task: repeating the request could run the task twice, and not repeating it would cost an attempt.
  */
-import * as http from "node:http";
-import * as https from "node:https";
+// A namespace import would make the bundle read `http.WebSocket`, which loads undici.
+import { Agent, request as plainRequest } from "node:http";
+import { Agent as TlsAgent, request as tlsRequest } from "node:https";
 import { clearTimeout, setTimeout } from "node:timers";
 
 export interface Outgoing {
@@ -32,15 +33,15 @@ export interface Reply {
 /** Only an `unsent` request has certainly not reached the endpoint. */
 export type Exchange = Reply | { readonly kind: "unsent" | "broken" | "timeout"; readonly problem: string };
 
-const plainAgent = new http.Agent({ keepAlive: false });
+const plainAgent = new Agent({ keepAlive: false });
 /** Resumes TLS sessions. */
-const tlsAgent = new https.Agent({ keepAlive: false });
+const tlsAgent = new TlsAgent({ keepAlive: false });
 
 /** Rejects only with the reason of the signal. */
 export async function exchange(url: URL, { body, ...outgoing }: Outgoing, limits: Limits): Promise<Exchange> {
   outgoing.signal?.throwIfAborted();
   const isTls = url.protocol === "https:";
-  const request = (isTls ? https : http).request(url, { ...outgoing, agent: isTls ? tlsAgent : plainAgent });
+  const request = (isTls ? tlsRequest : plainRequest)(url, { ...outgoing, agent: isTls ? tlsAgent : plainAgent });
   const { promise, resolve } = Promise.withResolvers<Exchange>();
   let isConnected = false;
   const fail = (kind: "broken" | "timeout", problem: string): void =>
