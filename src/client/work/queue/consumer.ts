@@ -158,7 +158,7 @@ export class Consumer<T> implements AsyncDisposable {
     this.#deliverer.onUnreadable = settle;
   }
 
-  /** @internal See `sample.ts`. */
+  /** @internal See `fleet/sample.ts`. */
   useSampler(sampler: Sampler): void {
     this.#partitions.sampler = sampler;
   }

@@ -1,8 +1,8 @@
 /**
  * A queue consumer's fetch loop: decides when to claim, and passes the claims to the dispatcher.
  *
- *     ┌─▶ wait for capacity ─▶ scan and claim (`scanner.ts`) ─▶ dispatch ─▶ promote due messages (`promotion.ts`) ─┐
- *     └── if nothing was found: offer a direct handoff (`inbox.ts`), then sleep until a notification or poll ◀─────┘
+ *     ┌─▶ wait for capacity ─▶ scan and claim (`claims/scanner.ts`) ─▶ dispatch ─▶ promote due messages (`store/promotion.ts`) ─┐
+ *     └── if nothing was found: offer a direct handoff (`handoff/inbox.ts`), then sleep until a notification or poll ◀─────┘
  *
  * While the queue or this consumer is paused, the loop releases the prefetched messages and claims nothing. During an
  * outage, it claims only what its `Throttle` permits.

@@ -89,7 +89,7 @@ export interface QueueOwner {
    * The key prefixes under which the owner keeps messages that it has not enqueued yet. They count towards `maxLength`.
    */
   readonly backlogPrefixes: readonly ByteString[];
-  /** See `layout.ts`. */
+  /** See `store/layout.ts`. */
   readonly hasHiddenPartitions?: boolean;
 }
 

@@ -4,7 +4,7 @@
  *     message claim ─▶ one attempt ──────────────────────────────────────┬─▶ `deliverer.ts`
  *     group claim ───▶ one attempt after another (`message-group.ts`) ───┘
  *
- * A message that may have crashed a consumer can be delayed, as `last-attempts.ts` describes.
+ * A message that may have crashed a consumer can be delayed, as `../store/last-attempts.ts` describes.
  */
 
 import { logOf } from "../../../../shared/arguments/warning.ts";

@@ -49,7 +49,7 @@ export interface GroupReceiver {
   /** Called when the group is released because its messages keep returning. */
   recordRepeats(): void;
   /**
-   * Delays a suspect as `last-attempts.ts` describes, and returns a function that ends its slot. Returns null for
+   * Delays a suspect as `../store/last-attempts.ts` describes, and returns a function that ends its slot. Returns null for
    * other attempts.
    */
   isolate(message: StoredMessage, count: ClaimedCount): Promise<(() => void) | null>;

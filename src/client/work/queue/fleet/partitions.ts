@@ -48,7 +48,7 @@ export class Partitions {
   readonly roster: Roster;
   /** When the first delayed message of the latest read is due, in Unix milliseconds. */
   firstDue: number | null = null;
-  /** A poll that the next scan makes with a census (`census.ts`). A full one also lists the consumer's own partitions. */
+  /** A poll that the next scan makes with a census (`../store/census.ts`). A full one also lists the consumer's own partitions. */
   pendingPoll: "quick" | "full" | null = null;
   /** Whether the consumer treats all partitions as its own. Change it with `setIgnoresOwners`. */
   ignoresOwners = false;

@@ -140,7 +140,7 @@ export class Layout {
   get paused(): ByteString {
     return `${this.wakes}paused`;
   }
-  /** The prefix of the keys of `roster.ts`. Earlier releases take them for wake-ups of a partition that does not exist. */
+  /** The prefix of the keys of `../fleet/roster.ts`. Earlier releases take them for wake-ups of a partition that does not exist. */
   get roster(): ByteString {
     return `${this.wakes}ff/`;
   }
@@ -191,7 +191,7 @@ export class Layout {
   get writers(): ByteString {
     return `${this.prefix}o/`;
   }
-  /** Put with every claim under a limit; see `limited-claims.ts`. */
+  /** Put with every claim under a limit; see `../claims/limited-claims.ts`. */
   get limitVersion(): ByteString {
     return `${this.writers}limit-version`;
   }

@@ -17,7 +17,7 @@ export interface ExtraOps {
    * that has just crashed.
    */
   readonly hasOneAttempt?: boolean;
-  /** Permits an eager start (`eager-start.ts`), and is called with its claim. */
+  /** Permits an eager start (`../handoff/eager-start.ts`), and is called with its claim. */
   readonly onEagerStart?: ((claim: Claim) => void) | undefined;
   /** Stores the message at `key` instead of enqueuing it, and puts `wakeKeys`. The queue's owner enqueues it later. */
   readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };

@@ -1,6 +1,6 @@
 /**
  * A task that keeps its slot through a delay returns to the queue without an admission, so the write that moves it also
- * issues its ticket (`tickets.ts`).
+ * issues its ticket (`../claims/tickets.ts`).
  *
  * A key's returning tasks have a position of their own in the round, under `<key>+`, which no encoded key can equal. If they
  * counted as the key's tickets, tasks that keep returning would prevent the admission of its others.
