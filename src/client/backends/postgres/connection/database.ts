@@ -12,7 +12,7 @@ import { ClusterIdentity } from "../../../connection/remote/cluster-identity.ts"
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { unavailable } from "../../../drivers/errors.ts";
 import { outlasts } from "../../../drivers/policy/failure-policy.ts";
-import { RAISED, type Schema } from "../sql/schema.ts";
+import { asBase64, RAISED, type Schema } from "../sql/schema.ts";
 import { notify } from "../sql/v3/notifications.ts";
 import { bytesOf, Reader } from "../store/wire.ts";
 import { classify, hadNoEffect, isMissing, sqlStateOf } from "./errors.ts";
@@ -241,7 +241,7 @@ export class Database {
       if (hasHint) call += `::bigint + coalesce(length(${notify(id, hintChannel, `$${count + 1}`)}), 0)`;
       text = isProcedure ? `CALL ${call}, NULL)` : `SELECT ${call})`;
       if (maxResponseBytes !== undefined)
-        text = `SELECT CASE WHEN length(r) > ${maxResponseBytes} THEN substring(r FOR ${HEADER_BYTES}) ELSE r END FROM (${text} OFFSET 0) response(r)`;
+        text = `SELECT ${asBase64(`CASE WHEN length(r) > ${maxResponseBytes} THEN substring(r FOR ${HEADER_BYTES}) ELSE r END`)} FROM (${text} OFFSET 0) response(r)`;
       this.#texts.set(key, text);
     }
     return text;

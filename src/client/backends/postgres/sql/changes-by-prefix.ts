@@ -1,6 +1,6 @@
 /** A query that reads the log for any number of watches. It is not part of the schema, and works on every version. */
 import { MAX_CHANGES_BYTES } from "./history.ts";
-import type { Schema } from "./schema.ts";
+import { asBase64, type Schema } from "./schema.ts";
 
 /** A page ends with the revision of this row. */
 const PAGE_ROWS = 5_000;
@@ -16,9 +16,9 @@ const MAX_SEARCHED_BYTES = 16_384;
  * `end_stalled_clients` recognizes the query by its first words.
  */
 export function changesByPrefix({ id: s }: Schema): string {
-  return `SELECT ${s}.changes(${Number.MAX_SAFE_INTEGER}, '{}', '{}', $6) e, NULL::bytea p, NULL::bigint r
+  return `SELECT ${s}.changes(${Number.MAX_SAFE_INTEGER}, '{}', '{}', $6)::text e, NULL::text p, NULL::bigint r
 UNION ALL
-SELECT string_agg(events, ''), other, max(revision) FROM (
+SELECT ${asBase64("string_agg(events, '')")}, encode(other, 'escape'), max(revision) FROM (
   SELECT *, sum(length(events)) OVER (ORDER BY revision GROUPS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) bytes FROM (
     SELECT revision, id, CASE WHEN i IS NULL THEN prefix END other,
       CASE WHEN revision > ($4::bigint[])[i] AND i IS NOT NULL

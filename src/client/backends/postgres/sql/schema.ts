@@ -72,3 +72,8 @@ export const USE_READ_COMMITTED = `IF current_setting('transaction_isolation') <
     COMMIT;
     SET TRANSACTION ISOLATION LEVEL READ COMMITTED;
   END IF;`;
+
+/** Returns SQL for a third less text than a `bytea` column has. It starts with `\b`, as no such column does. */
+export function asBase64(bytes: string): string {
+  return `chr(92) || 'b' || encode(${bytes}, 'base64')`;
+}

@@ -66,10 +66,11 @@ export function bigintArray(items: readonly (number | bigint)[]): Buffer {
   return out;
 }
 
-/** Decodes a `bytea` column, in either setting of `bytea_output`. */
+/** Decodes a `bytea` column, in either setting of `bytea_output`, or the result of `asBase64`. */
 export function bytesOf(text: string | null | undefined): Buffer {
   text ??= "";
   if (text.startsWith("\\x")) return Buffer.from(text.slice(2), "hex");
+  if (text.startsWith("\\b")) return Buffer.from(text.slice(2), "base64");
   const unescape = (_: string, octal?: string): string =>
     octal ? String.fromCharCode(Number.parseInt(octal, 8)) : "\\";
   return Buffer.from(text.replace(/\\(?:\\|(\d{3}))/g, unescape), "latin1");
