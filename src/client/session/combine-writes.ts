@@ -7,7 +7,11 @@ import { putOp } from "../kv/requests.ts";
 import { containsAnyKey, type WriteFootprint } from "./write-footprint.ts";
 
 /** etcd's limit on a transaction's operations, to which it adds those of the largest nested transaction. */
-const MAX_TXN_OPS = 128;
+export const MAX_TXN_OPS = 128;
+/**
+ * The maximum number of writes per batch. It bounds the size of the response, in which each write may return a message.
+ */
+export const MAX_BATCH_WRITES = 256;
 /** Leaves a margin to etcd's limit of 1.5 MiB for a request. */
 export const BYTES_PER_TXN = 1_000_000;
 

@@ -48,13 +48,15 @@ import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../contex
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { deleteOp, isCreatedAt, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { BatchGuard } from "./batch-guard.ts";
-import { TxnCapacity, type WakeUps, wakeOps } from "./combine-writes.ts";
+import { MAX_BATCH_WRITES, TxnCapacity, type WakeUps, wakeOps } from "./combine-writes.ts";
 import { isRefusal, outcomeUnknown } from "./errors.ts";
 import { inferOutcome } from "./infer-outcome.ts";
 import type { Session } from "./session.ts";
 import { SharedState } from "./shared-state.ts";
+import { TxnMerger } from "./txn-merger.ts";
 import { addTxn, type Tally } from "./write-footprint.ts";
 
+export { MAX_BATCH_WRITES } from "./combine-writes.ts";
 export { footprintOf } from "./write-footprint.ts";
 
 /** One conditional write of a batch. */
@@ -117,10 +119,6 @@ export const MAX_OPS_PER_WRITE = 64;
  * counts only the largest nested transaction.
  */
 const GROUP_SIZE = 32;
-/**
- * The maximum number of writes per batch. It bounds the size of the response, in which each write may return a message.
- */
-export const MAX_BATCH_WRITES = 256;
 /** The delay between retries while the store is out of space, which may last until an operator intervenes. */
 const NO_SPACE_PAUSE_MS = 500;
 /** The longest delay between retries of a blocked write. */
@@ -133,6 +131,7 @@ export class TxnBatcher {
   /** Called before a batch is formed, so that writes that are not urgent can join it. */
   readonly beforeBatch: Set<() => void> = new Set();
   readonly #guard: BatchGuard | undefined;
+  readonly #writer: Pick<TxnMerger, "transact">;
   readonly #store: Store;
   readonly #prefix: ByteString;
   readonly #slots: number[];
@@ -148,7 +147,8 @@ export class TxnBatcher {
    * @param prefix the prefix of the marker keys that the transactions write
    * @param slots the maximum number of transactions in flight
    */
-  constructor(store: Store, session: Session, prefix: ByteString, slots = 2, guard?: BatchGuard) {
+  constructor(store: Store, session: Session, prefix: ByteString, slots = 2, guard?: BatchGuard, merger?: TxnMerger) {
+    this.#writer = merger ?? session.writes;
     this.#guard = guard;
     this.#store = store;
     this.session = session;
@@ -307,7 +307,8 @@ export class TxnBatcher {
     try {
       session.assertHeld();
       sent = true;
-      const send = (txn: TxnRequest) => session.writes.transact(txn, marker, new BatchCaller(batch));
+      const weight = batch.reduce((sum, { write }) => sum + (write.weight ?? 1), 0);
+      const send = (txn: TxnRequest) => this.#writer.transact(txn, marker, new BatchCaller(batch), weight);
       const guard = batch.find(({ write }) => write.guard)?.write.guard ?? this.#guard;
       const settled = await (guard?.commit(this, success, send) ?? send({ compare: [], success, failure: [] }));
       const { revision } = settled;
@@ -414,6 +415,10 @@ export class TxnBatcher {
 
   async #conditionHeld(compare: Compare, revision: number): Promise<boolean> {
     const { key, rangeEnd, result, target } = compare;
+    if (result === CompareResult.less && target === CompareTarget.version && rangeEnd === "") {
+      const [kv] = await this.read(rangeRequest(key, { revision, keysOnly: true }));
+      return (kv?.version ?? 0) < compare.version;
+    }
     if (result !== CompareResult.equal || (target !== CompareTarget.create && target !== CompareTarget.mod)) {
       throw new QuorateError("BAD_ANSWER", GrpcStatus.internal, "cannot evaluate a write's condition from history");
     }
@@ -425,13 +430,15 @@ export class TxnBatcher {
 }
 
 const shared = new SharedState<TxnBatcher>();
+const mergers = new SharedState<TxnMerger>();
 
 /**
  * Returns the batcher that all writers with this session and prefix share. Separate batchers would use the same marker
  * keys, so their transactions would have to run one at a time.
  */
 export function sharedBatcher(store: Store, session: Session, prefix: ByteString): TxnBatcher {
-  return shared.get(session, prefix, () => new TxnBatcher(store, session, prefix));
+  const merger = mergers.get(session, "", () => new TxnMerger(session.writes, store.clock));
+  return shared.get(session, prefix, () => new TxnBatcher(store, session, prefix, 2, undefined, merger));
 }
 
 /** Removes `item` from `waiting`. Returns false if it was not there. */
