@@ -273,7 +273,7 @@ export const work: readonly Mutant[] = [
         file: schedules,
         text: "        const extraOps = { compare: [isUnchanged], success: [putSchedule] };",
         replacement:
-          "        if (!(await store.txn({ compare: [isUnchanged], success: [putSchedule], failure: [] })).succeeded) return;\n" +
+          "        if (!(await this.#advances.write(kv, encodeSchedule(countRun(advanced))))) return 'lost';\n" +
           "        const extraOps = { success: [] };",
       },
     ],

@@ -40,6 +40,7 @@ import { checkSize } from "../tasks/state/record.ts";
 import { isKeyMissing } from "../tasks/store/task-cipher.ts";
 import { StoredInput } from "../tasks/store/task-codec.ts";
 import type { TaskType } from "../tasks/tasks.ts";
+import { Advances } from "./advances.ts";
 import { BOUNDS, countRun, nextRun } from "./bounds.ts";
 import { nextTime } from "./calendar.ts";
 import { checkSchedule } from "./check-schedule.ts";
@@ -58,6 +59,7 @@ import {
   type TypedScheduleOptions,
 } from "./schedule-input.ts";
 import { StalledRuns } from "./stalled-runs.ts";
+import { Standby } from "./standby.ts";
 import {
   decodeSchedule,
   encodeSchedule,
@@ -108,6 +110,8 @@ export class Schedules {
   readonly #orderedIds: OrderedIds;
   readonly #stalledRuns: StalledRuns;
   readonly #firstRuns: FirstRuns;
+  readonly #standby: Standby;
+  readonly #advances: Advances;
 
   /** @internal Use `q.schedules`. */
   constructor(sessions: SessionSource, taskType: (name: string) => TaskType<unknown, unknown>) {
@@ -115,6 +119,8 @@ export class Schedules {
     this.#taskType = taskType;
     this.#orderedIds = new OrderedIds(sessions.store);
     this.#firstRuns = new FirstRuns(sessions.store);
+    this.#standby = new Standby(sessions.store.clock);
+    this.#advances = new Advances(sessions.store);
     this.#stalledRuns = new StalledRuns(sessions.store.clock);
     rememberSchedules(sessions.store, (call) => readLateness(sessions.store, call));
   }
@@ -306,6 +312,7 @@ export class Schedules {
     const { clock } = this.#sessions.store;
     try {
       const stored = decodeSchedule(kv);
+      if (cached !== undefined) this.#standby.onChange(cached.stored, stored);
       // Throws if this process does not know the time zone, which may be newer than its runtime.
       nextRun(stored, clock.wallClock());
       this.#taskType(stored.task);
@@ -324,16 +331,33 @@ export class Schedules {
     const [wall, now] = [clock.wallClock(), clock.now()];
     const all = [...cache.values()];
     const due = all.filter(({ stored }) => stored.next !== null && stored.next <= wall);
-    await inBatches(due, ctx, async (schedule) => {
-      // The schedule may have changed during an earlier batch.
-      if (cache.get(schedule.kv.key) === schedule) await this.#fire(schedule, cache);
-    });
+    await this.#fireDue(due, cache, ctx);
     const unchecked = all.filter(({ checkedAt }) => now - checkedAt >= SKEW_CHECK_MS);
     await inBatches(unchecked, ctx, async (schedule) => {
       schedule.checkedAt = now;
       if (isTooFarAhead(schedule.stored, wall)) await this.#resetNextRun(schedule.kv, schedule.stored, wall);
       else await this.#reencrypt(schedule);
     });
+  }
+
+  async #fireDue(due: CachedSchedule[], cache: Map<ByteString, CachedSchedule>, ctx: OperationContext): Promise<void> {
+    const standby = this.#standby;
+    // The same order in all schedulers makes them compete for the same schedule.
+    const [first] = due.sort((a, b) => Number(a.stored.next) - Number(b.stored.next) || (a.kv.key < b.kv.key ? -1 : 1));
+    if (first === undefined) return;
+    const isContended = standby.isContended(due.length);
+    let yields = isContended && standby.isWaiting(first.stored);
+    const fire = async (schedule: CachedSchedule): Promise<void> => {
+      // The schedule may have changed during an earlier batch.
+      if (cache.get(schedule.kv.key) !== schedule || (yields && standby.mayWait(schedule.stored))) return;
+      const outcome = await this.#fire(schedule, cache);
+      if (schedule !== first || outcome === "suspended") return;
+      yields = outcome === "lost";
+      if (yields) standby.onOtherFired();
+      else standby.onWon();
+    };
+    if (isContended && standby.mayWait(first.stored)) await fire(first);
+    await inBatches(due, ctx, fire);
   }
 
   /** Keeps a schedule that rarely runs from needing an old key. */
@@ -353,10 +377,13 @@ export class Schedules {
     }
   }
 
-  async #fire(schedule: CachedSchedule, cache: Map<ByteString, CachedSchedule>): Promise<void> {
+  /** Returns "lost" if another process has changed the schedule first. */
+  async #fire(
+    schedule: CachedSchedule,
+    cache: Map<ByteString, CachedSchedule>,
+  ): Promise<"advanced" | "lost" | "suspended"> {
     const { kv, stored } = schedule;
     const name = nameOf(kv.key);
-    const { store } = this.#sessions;
     const isUnchanged = comparison(kv.key, { modRevision: kv.modRevision });
     // Remove the schedule from the cache, so that it does not fire again until the watch reports its new state.
     cache.delete(kv.key);
@@ -370,17 +397,19 @@ export class Schedules {
         const extraOps = { compare: [isUnchanged], success: [putSchedule] };
         const input = new StoredInput(advanced.input ?? null);
         const { duplicate } = await outsideTrace(() => taskType.submitWith(input, options, extraOps));
-        if (!duplicate) return;
+        if (!duplicate) return "advanced";
       }
+      if ((cache.get(kv.key)?.kv.modRevision ?? 0) > kv.modRevision) return "lost";
       // Advance the schedule without submitting a task: the run is skipped, or was submitted before the schedule was
       // replaced. If another scheduler has already advanced it, this writes nothing.
-      await store.txn({ compare: [isUnchanged], success: [putOp(kv.key, encodeSchedule(advanced))], failure: [] });
+      return (await this.#advances.write(kv, encodeSchedule(advanced))) ? "advanced" : "lost";
     } catch (error) {
       // If the store refused this particular write, it would refuse a retry too. Ignore the schedule until it is
       // replaced, so that it does not block the others.
       if ((isRefusal(error) && !isPermanentError(error)) || isKeyMissing(error)) {
         const message = `schedule ${JSON.stringify(name)} is suspended until it is put again: ${reasonOf(error)}`;
-        return logOf(this.#sessions.store.clock).warnOnce(message, "QUORATE_SCHEDULE_SUSPENDED");
+        logOf(this.#sessions.store.clock).warnOnce(message, "QUORATE_SCHEDULE_SUSPENDED");
+        return "suspended";
       }
       if (!cache.has(kv.key)) cache.set(kv.key, schedule);
       throw error;
