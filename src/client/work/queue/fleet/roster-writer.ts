@@ -1,5 +1,6 @@
 /** Writes a consumer's enrolment and its calls for help (`roster.ts`). Both are hints, so a failure only delays them. */
 import type { ByteString, TxnRequest } from "../../../../shared/wire/kv.ts";
+import { BACKGROUND_CALLER, type Caller } from "../../../context/caller.ts";
 import { comparison, putOp } from "../../../kv/requests.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
 import { formatGuard } from "../store/format-version.ts";
@@ -43,7 +44,7 @@ export class RosterWriter {
   #enrol(): void {
     if (this.#enrolment !== null || !this.#mayWrite(this.#key)) return;
     const success = [putOp(this.#key, "", this.#batcher.session.id)];
-    this.#enrolment = this.#write({ compare: [], success, failure: [] }).then((revision) => {
+    this.#enrolment = this.#write({ compare: [], success, failure: [] }, BACKGROUND_CALLER).then((revision) => {
       if (revision === null) this.#enrolment = null;
       return revision;
     });
@@ -82,9 +83,9 @@ export class RosterWriter {
   }
 
   /** Returns the write's revision, or null. The consumer's claims report an error that persists. */
-  async #write(request: TxnRequest): Promise<number | null> {
+  async #write(request: TxnRequest, caller?: Caller): Promise<number | null> {
     try {
-      return (await this.#batcher.add({ guard: formatGuard(this.#layout), request })).revision;
+      return (await this.#batcher.add({ guard: formatGuard(this.#layout), request, caller })).revision;
     } catch {
       return null;
     }
