@@ -18,7 +18,7 @@ test("shared reads", { skip: missing(POSTGRES), timeout: 400_000 }, async (t) =>
   const { store } = q;
   const seen = { reads: 0, sharedBytes: 0, onShared: (): unknown => undefined };
   const query = Reflect.get(Connection.prototype, "query");
-  t.mock.method(Connection.prototype, "query", async function (text, values, name = undefined) {
+  t.mock.method(Connection.prototype, "query", async function (text, values, name) {
     const rows = await query.call(this, text, values, name);
     if (text.includes(".read(")) seen.reads++;
     if (/^quorate_read\d/.test(name)) {
