@@ -45,8 +45,11 @@ function startSide(name: string, side: "on" | "off", endpoints: readonly string[
 async function compare(optimization: Optimization, rounds: number, seconds: number): Promise<string[]> {
   const { name, workload, members = 1 } = optimization;
   await using stack = new AsyncDisposableStack();
-  const cluster = stack.adopt(await ClusterUnderTest.start({ size: members }), (started) => started.stop());
-  const start = (side: "on" | "off"): Side => stack.use(startSide(name, side, cluster.endpoints));
+  const cluster =
+    workload.type === "fleet"
+      ? null
+      : stack.adopt(await ClusterUnderTest.start({ size: members }), (started) => started.stop());
+  const start = (side: "on" | "off"): Side => stack.use(startSide(name, side, cluster?.endpoints ?? []));
   const sides = { on: start("on"), off: start("off") };
   const results: { on: number; off: number }[] = [];
   let rate = ASSUMED_RATE;
@@ -59,7 +62,7 @@ async function compare(optimization: Optimization, rounds: number, seconds: numb
     rate = Math.max(result.on, result.off);
     if (round > 0) results.push(result);
   }
-  const gains = results.map(({ on, off }) => (workload.type === "latency" ? off / on : on / off));
+  const gains = results.map(({ on, off }) => (workload.type === "drain" ? on / off : off / on));
   const [low, high] = medianInterval(gains);
   const verdict = low >= MIN_GAIN ? "keep" : high < MIN_GAIN ? "remove" : "unclear";
   const figures = [median(results.map(({ on }) => on)), median(results.map(({ off }) => off)), median(gains)];

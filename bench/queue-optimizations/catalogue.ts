@@ -16,6 +16,10 @@ function patch(file: string, text: string, replacement: string): Patch {
   return { file: `src/client/work/queue/${file}`, text, replacement };
 }
 
+function limitsPatch(file: string, text: string, replacement: string): Patch {
+  return { file: `src/client/work/tasks/limits/${file}`, text, replacement };
+}
+
 const NO_HANDOFF = ["handoff/handoff.ts", "handoff/inbox.ts"].map((file) =>
   patch(file, "#isDisabled = false;", "#isDisabled = true;"),
 );
@@ -27,6 +31,7 @@ const LATENCY: Workload = { type: "latency" };
 const FOUR_WORKERS: Workload = { type: "drain", workers: 4, concurrency: 32 };
 const MORE_WORKERS_THAN_PARTITIONS: Workload = { type: "drain", workers: 32, concurrency: 8 };
 const ONE_PARTITION: Workload = { type: "drain", workers: 8, concurrency: 32, isSkewed: true };
+const FAIR_FLEET: Workload = { type: "fleet", workers: 4, cost: "requests", perKey: { fair: true } };
 
 export const OPTIMIZATIONS: readonly Optimization[] = [
   { name: "handoff", workload: LATENCY, off: NO_HANDOFF },
@@ -94,6 +99,31 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
     members: 3,
     both: [...NO_HANDOFF, ...NO_ANNOUNCEMENTS],
     off: [patch("claims/scanner.ts", 'needsLinearizableScan ? "linearizable" : "session"', '"linearizable"')],
+  },
+  {
+    name: "roster",
+    workload: { type: "fleet", workers: 40, cost: "requests" },
+    off: [patch("fleet/roster.ts", "MIN_FLEET = 4;", "MIN_FLEET = Infinity;")],
+  },
+  {
+    name: "reserve",
+    workload: { type: "fleet", workers: 40, cost: "events", perKey: { fair: true } },
+    off: [patch("fleet/fleet-view.ts", "MIN_RESERVE = 4;", "MIN_RESERVE = Infinity;")],
+  },
+  {
+    name: "ticket-ranking",
+    workload: FAIR_FLEET,
+    off: [patch("claims/ticket-ranking.ts", "this.#clock.now() < this.#unrankedUntil;", "true;")],
+  },
+  {
+    name: "admission-standbys",
+    workload: FAIR_FLEET,
+    off: [limitsPatch("admission-scheduler.ts", "(isActive ? this.#checks : this.#standby)", "this.#checks")],
+  },
+  {
+    name: "shared-reads",
+    workload: { type: "fleet", workers: 4, cost: "reads", perKey: { concurrency: 1 }, isBurst: true },
+    off: [limitsPatch("shared-reads.ts", "this.#maxMessages = maxMessages;", "this.#maxMessages = 0;")],
   },
 ];
 

@@ -13,7 +13,17 @@ interface Drain {
   readonly isSkewed?: boolean;
 }
 
-export type Workload = Drain | { readonly type: "latency"; readonly workers?: never };
+/** Tasks on a simulated store in virtual time, where costs are counted. */
+interface FleetLoad {
+  readonly type: "fleet";
+  readonly workers: number;
+  readonly cost: "requests" | "reads" | "events";
+  readonly perKey?: { readonly fair?: boolean; readonly concurrency?: number };
+  /** Whether the tasks are submitted almost at once, instead of 20 a second. */
+  readonly isBurst?: boolean;
+}
+
+export type Workload = Drain | FleetLoad | { readonly type: "latency"; readonly workers?: never };
 
 export interface Run {
   readonly queue: string;
@@ -31,6 +41,7 @@ const SEND_GAP_MS = 10;
 
 export function describe(workload: Workload): string {
   if (workload.type === "latency") return "single sends, p50 µs";
+  if (workload.type === "fleet") return `${workload.workers} simulated workers, ${workload.cost} per task`;
   const { workers, concurrency, prefetch, isSkewed } = workload;
   const details = [prefetch && `prefetch ${prefetch}`, isSkewed && "one partition"];
   return [`${workers} × ${concurrency} handlers`, ...details.filter(Boolean), "messages/s"].join(", ");
@@ -73,4 +84,14 @@ export async function latency(sender: Quorate, worker: Quorate, run: Run): Promi
     times.push(1_000 * ((await started) - sentAt));
   }
   return median(times);
+}
+
+/** Returns the cost of a task. */
+export async function fleetCost({ workers, cost, perKey, isBurst }: FleetLoad, seed: number): Promise<number> {
+  // The library must load after the patches are installed. The URL keeps test code out of the strict type check.
+  const { Fleet } = await import(new URL("../../test/work/fleet.ts", import.meta.url).href);
+  const fleet = new Fleet({ seed, typeOptions: { perKey } });
+  fleet.addWorkers(workers);
+  const submit = (n: number): Promise<unknown> => fleet.submit(perKey && { key: `k${n % 50}` }, isBurst ? 1 : 200);
+  return (await fleet.costPerTask(isBurst ? 400 : 60, isBurst ? 100_000 : 20, submit))[cost];
 }
