@@ -10,7 +10,7 @@ const TASKS_PER_SECOND = 10;
 const INPUT_BYTES = 1_000;
 const DELAYED_TASKS = 2_000;
 const WARM_UP_MS = 10_000;
-/** Longer than a call for help, and than BullMQ's blocking read. */
+/** Longer than a fleet's call for help lasts. */
 const COOL_DOWN_MS = 12_000;
 /** How long a new process runs beside the one that it replaces. */
 const OVERLAP_MS = 3_000;
@@ -47,7 +47,7 @@ async function openLink(serverUrl: string, delayMs: number): Promise<Disposable 
   return link;
 }
 
-class Application implements Disposable {
+class Application implements AsyncDisposable {
   readonly processes = new Set<ChildProcess>();
   /** Each task's time from submission to start. */
   readonly waitsMs: number[] = [];
@@ -116,14 +116,15 @@ class Application implements Disposable {
     await this.untilStarted();
   }
 
-  [Symbol.dispose](): void {
+  async [Symbol.asyncDispose](): Promise<void> {
     for (const child of this.processes) child.disconnect();
+    await Promise.all(Array.from(this.processes, (child) => once(child, "exit")));
   }
 }
 
 export async function measure(subject: Subject, { types, processes, delayMs, seconds }: Shape): Promise<Figures> {
   using link = await openLink(subject.url, delayMs);
-  using app = new Application(subject, link.url, types);
+  await using app = new Application(subject, link.url, types);
   const usedMs = (): number => cpuMs([...app.processes]) + subject.serverMs();
   const phase = async (run: () => Promise<unknown>): Promise<Record<"cpuMs" | "bytes" | "ms", number>> => {
     const [used, bytes, startedAt] = [usedMs(), link.bytes, performance.now()];
