@@ -132,9 +132,11 @@ export class SharedSlots {
   withdraw(): void {
     this.#pool.waiting.delete(this);
     this.isBlocked = this.#isGranted = false;
+    const hadClaim = this.#reserved > 0;
     this.#reserved = 0;
     this.#releaseUnused();
-    this.onBatchDue?.();
+    // A batch that resumes its wait wakes the fetch loop, so an unconditional call would make both spin.
+    if (hadClaim) this.onBatchDue?.();
   }
 
   /** Moves claims to a running handler, until `end`. A single message always has a slot. */
