@@ -42,7 +42,6 @@ export class Notifications {
   #route: number | undefined;
   /** Whether the consumer acts on the wake-ups of other consumers' partitions. */
   #attendsAll = true;
-  #watchesAll = true;
   #ignored = { count: 0, until: Number.NEGATIVE_INFINITY };
 
   constructor(watched: Watched) {
@@ -91,18 +90,20 @@ export class Notifications {
   }
 
   #onIgnored(now: number): void {
+    const { partitions } = this.#watched;
+    partitions.hasIgnoredWakeUp = true;
     if (now >= this.#ignored.until) this.#ignored = { count: 0, until: now + PERIOD_MS };
-    if (++this.#ignored.count >= MAX_IGNORED && this.#watchesAll) this.#narrow();
+    if (++this.#ignored.count >= MAX_IGNORED && partitions.watchesAll) this.#narrow();
   }
 
   #narrow(): void {
-    this.#watchesAll = false;
+    this.#watched.partitions.watchesAll = false;
     this.#openWatches();
   }
 
   #ranges(): readonly KeyRange[] {
     const { layout, partitions } = this.#watched;
-    if (this.#watchesAll) return [prefixRange(layout.wakes)];
+    if (partitions.watchesAll) return [prefixRange(layout.wakes)];
     const ranges: KeyRange[] = [];
     for (let partition = 0; partition < layout.partitions; partition++) {
       if (partitions.isOwn(partition)) ranges.push({ key: layout.wake(partition), rangeEnd: "" });
@@ -202,7 +203,7 @@ export class Notifications {
     const { store, partitions } = this.#watched;
     const now = store.clock.now();
     if (!this.#attendsAll && partitions.roster.isOnDuty(now)) {
-      this.#attendsAll = this.#watchesAll = true;
+      this.#attendsAll = partitions.watchesAll = true;
       partitions.wakeToHelp(now);
     }
     this.#openWatches();

@@ -52,6 +52,10 @@ export class Partitions {
   pendingPoll: "quick" | "full" | null = null;
   /** Whether the consumer treats all partitions as its own. Change it with `setIgnoresOwners`. */
   ignoresOwners = false;
+  /** Whether the consumer has left a wake-up to others since the last shared poll. */
+  hasIgnoredWakeUp = false;
+  /** False once the queue is so busy that the consumer watches only its own partitions. */
+  watchesAll = true;
   /** Adds reads to every scan and poll. */
   sampler: Sampler | undefined;
   readonly #partitions: readonly PartitionState[];

@@ -120,7 +120,8 @@ export class SharedPoll {
     const consumers = [...this.#consumers];
     if (consumers.length > 0) this.#schedule(jittered(this.#store, this.#intervalMs));
     const samples = new Map(consumers.map((consumer) => [consumer, consumer.partitions.sampler?.()]));
-    const empty = consumers.filter((consumer) => samples.get(consumer) === undefined && this.#wasEmpty(consumer));
+    const empty = consumers.filter((consumer) => samples.get(consumer) === undefined && this.#seemsEmpty(consumer));
+    for (const { partitions } of consumers) partitions.hasIgnoredWakeUp = false;
     if (empty.length >= MIN_COMPARED) {
       for (const consumer of empty) samples.delete(consumer);
       void this.#track(empty, this.#confirmEmpty(empty));
@@ -128,8 +129,11 @@ export class SharedPoll {
     this.#readAll([...samples.keys()], [...samples.values()]);
   }
 
-  #wasEmpty(consumer: IdleConsumer): boolean {
-    return this.#emptyAt.has(consumer) && consumer.partitions.fleet.isWatched && !this.#isDue(consumer);
+  /** A wrong guess only makes the comparisons fail. */
+  #seemsEmpty(consumer: IdleConsumer): boolean {
+    const { fleet, watchesAll, hasIgnoredWakeUp } = consumer.partitions;
+    if (!this.#emptyAt.has(consumer) || !fleet.isWatched || this.#isDue(consumer)) return false;
+    return !hasIgnoredWakeUp && (watchesAll || this.#isStoreStill);
   }
 
   #isDue({ partitions: { firstDue } }: IdleConsumer): boolean {
