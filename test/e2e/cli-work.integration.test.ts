@@ -316,6 +316,23 @@ test("worker passes a module's worker options on", async () => {
   assert.doesNotMatch(stderr, /unknown/i);
 });
 
+test("worker --total-concurrency gives one limit to all types, including batches", async () => {
+  const file = join(folder, "total.mjs");
+  const module = `export default (q) => {
+    const [define, limits] = [q.tasks.define.bind(q.tasks), new Set()];
+    const log = ({ sharedLimit }) => console.log(limits.add(sharedLimit).size, "limit of", sharedLimit.concurrency);
+    q.tasks.define = (...args) => ({
+      start: (options) => (log(options), define(...args).start(options)),
+      workBatch: (handler, options) => (log(options), define(...args).workBatch(handler, options)),
+    });
+    return { single() {}, bulk: { handler() {}, batch: { size: 2 } } };
+  };`;
+  writeFileSync(file, module);
+  const running = new RunningCommand(["worker", file, "--total-concurrency", "3"], { env });
+  await running.waitForOutput(/working on single, bulk\n/);
+  assert.match((await stopWorker(running)).stdout, /^(1 limit of 3\n){2}/);
+});
+
 test("task list with -w json prints no library warning about unknown options", async () => {
   const { code, stderr } = await cli("task", "list", "unused", "-w", "json");
   assert.deepEqual([code, stderr], [0, ""]);

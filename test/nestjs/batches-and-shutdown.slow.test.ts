@@ -29,6 +29,25 @@ test("with batch, a method receives several tasks or messages", async (t) => {
   assert.deepEqual(await received.promise, ["x", "x"]);
 });
 
+test("totalConcurrency limits single and batch handlers together", async (t) => {
+  const client = await createClient(t);
+  const [a, b] = ["a", "b"].map((name) => client.tasks.type(name));
+  let [running, peak] = [0, 0];
+  const occupy = async () => {
+    peak = Math.max(peak, ++running);
+    for (let n = 0; n < 10; n++) await client.kv.put("busy", "yes");
+    running--;
+  };
+  const providers = [
+    provider(ProcessTask("a", { concurrency: 2 }), () => occupy()),
+    provider(ProcessTask("b", { batch: { size: 1 } }), ([task]) => occupy().then(() => task.complete())),
+  ];
+  const tasks = await Promise.all([a, a, b, b].map((type) => type.submit(null)));
+  await using _app = await startApplication({ providers }, { client, totalConcurrency: 1 });
+  await Promise.all(tasks.map((task) => task.result()));
+  assert.equal(peak, 1);
+});
+
 test("invalid batch options fail the start of a producer too", async (t) => {
   const providers = [provider(ProcessTask("a", { batch: { size: 0 } }), () => {})];
   await assert.rejects(

@@ -159,6 +159,7 @@ export const WORK: readonly Probe[] = [
   [falsy, (c, steps) => task(c, () => 1, { define: { steps } })],
   [oneOf("finish", "requeue"), (c, singleAttemptShutdown) => task(c, () => 1, { define: { singleAttemptShutdown } })],
   [falsy, (c, messages) => task(c, () => 1, { define: { messages } })],
+  [falsy, (c, sharedLimit) => task(c, () => 1, { work: { sharedLimit } })],
   [flag, (c, eagerStart) => task(c, () => 1, { work: { eagerStart } })],
   [flag, (c, sharedStarts) => task(c, () => 1, { define: { attempts: 1 }, work: { sharedStarts } })],
   [few, (c, capacity) => task(c, () => 1, { work: { capacity } })],

@@ -32,6 +32,7 @@ export function withSteps(plan: Plan): Plan {
     atOnce: pick(random, [2, 3, 5]),
     capacity: pick(random, [1, 2, 4]),
     eagerStart: plan.seed % 2 === 0,
+    ...(plan.seed > LAST_PINNED_SEED && plan.seed % 7 < 3 && { totalConcurrency: 1 + (plan.seed % 7) }),
     attempts: pick(random, [1, 2, 4]),
     ...(plan.seed > LAST_PINNED_SEED && plan.seed % 4 < 2 && { defaults: "0.6" }),
     failing: pick(random, [0.05, 0.2, 0.4]),

@@ -25,6 +25,8 @@ export interface StepsPlan {
   /** The number of tasks of each type that a worker runs concurrently. */
   readonly capacity: number;
   readonly eagerStart: boolean;
+  /** The `SharedLimit` of all workers of a process. */
+  readonly totalConcurrency?: number;
   readonly attempts: number;
   /** The option of the scripts' task types. With it, each call has its own name, and a retry has `from` or `keepSteps`. */
   readonly defaults?: DefaultsVersion;

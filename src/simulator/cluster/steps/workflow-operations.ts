@@ -1,5 +1,7 @@
 /** Workload operations that submit workflows, send them messages, cancel, retry and rewind them, and run their workers. */
+
 import { hasCode } from "../../../client/context/operation-context.ts";
+import { SharedLimit } from "../../../client/work/shared-limit.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
 import { isAmbiguity } from "../../../client/work/tasks/state/ambiguity.ts";
 import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
@@ -183,8 +185,12 @@ export function workOnWorkflows(name: TypeName): BackgroundJob {
 export async function runWorkers<In, Out>(ctx: ClientContext, type: TaskDefinition<In, Out>): Promise<void> {
   const { random, shared, incarnation } = ctx;
   for (;;) {
-    const { capacity, eagerStart } = stepsPlanOf(ctx);
-    const worker = type.start({ concurrency: capacity, eagerStart });
+    const { capacity, eagerStart, totalConcurrency: concurrency } = stepsPlanOf(ctx);
+    const shared =
+      concurrency === undefined
+        ? {}
+        : { sharedLimit: ctx.cached("shared limit", () => new SharedLimit({ concurrency })) };
+    const worker = type.start({ concurrency: capacity, eagerStart, ...shared });
     // Tasks fail on purpose here. The listener keeps them out of the output.
     worker.on("failed", () => undefined);
     worker.ended.catch((error: unknown) => shared.reportUnexpected(incarnation, `the worker of ${type.name}`, error));

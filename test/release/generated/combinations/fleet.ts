@@ -1,5 +1,5 @@
 /** The worker processes of a trial. A worker that stops without being asked to is a finding. */
-import type { QuorateError, TaskWorker } from "../../../../src/index.ts";
+import type { QuorateError, SharedLimit, TaskWorker } from "../../../../src/index.ts";
 import { Handlers } from "./handlers.ts";
 import { Limits, type Slots } from "./limits.ts";
 import { type Client, type Trial, TYPES, type TypeName } from "./trial.ts";
@@ -32,7 +32,9 @@ export class Fleet {
 
   start(): void {
     const client = this.#trial.connect(`worker at ${this.#trial.now} ${this.processes.length}`, 2);
-    this.processes.push({ client, members: TYPES.map((type) => this.#startWorker(client, type)) });
+    const { concurrency } = this.#trial.settings.worker.sharedLimit ?? {};
+    const limit = concurrency === undefined ? undefined : new this.#trial.library.core.SharedLimit({ concurrency });
+    this.processes.push({ client, members: TYPES.map((type) => this.#startWorker(client, type, limit)) });
   }
 
   /** Starts a new process, and kills the oldest after `stop`. */
@@ -50,12 +52,14 @@ export class Fleet {
     const { client, members } = this.oldest;
     const { batch, worker } = this.#trial.settings;
     for (const member of members) member.isStopping = (member.type === "item" ? batch : worker).replace === true;
-    members.unshift(...TYPES.map((type) => this.#startWorker(client, type)));
+    members.unshift(...TYPES.map((type) => this.#startWorker(client, type, members[0]?.sharedLimit)));
   }
 
-  #startWorker(client: Client, type: TypeName): Member {
+  #startWorker(client: Client, type: TypeName, sharedLimit: SharedLimit | undefined): Member {
     const trial = this.#trial;
-    const { batch, worker: options } = trial.settings;
+    const shared = sharedLimit && { sharedLimit };
+    const batch = { ...trial.settings.batch, ...shared };
+    const options = { ...trial.settings.worker, ...shared };
     const worker =
       type === "item"
         ? client.types.item.workBatch(
@@ -64,7 +68,7 @@ export class Fleet {
           )
         : client.types[type].work((input, task) => this.#handlers.run(client, member, input, task), options);
     const capacity = type === "item" ? (batch.size ?? 100) * (batch.concurrency ?? 1) : (options.concurrency ?? 1);
-    const member: Member = { type, capacity, worker };
+    const member: Member = { type, capacity, worker, sharedLimit };
     worker.on("completed", ({ id }) => {
       trial.note(`${id} is done`);
       if (trial.completed.has(id)) trial.report("once: a task was done twice", id);

@@ -1,5 +1,5 @@
 /** Checks the limits at each start of a handler. */
-import type { KeyLimits, RunningStep, RunningTask } from "../../../../src/index.ts";
+import type { KeyLimits, RunningStep, RunningTask, SharedLimit } from "../../../../src/index.ts";
 import { stepDefaultsOf } from "./options.ts";
 import type { Family, Trial, TypeName } from "./trial.ts";
 
@@ -7,6 +7,7 @@ import type { Family, Trial, TypeName } from "./trial.ts";
 export interface Slots {
   readonly type: TypeName;
   capacity: number;
+  readonly sharedLimit?: SharedLimit | undefined;
 }
 
 interface Start {
@@ -50,6 +51,7 @@ export class Limits {
     const isOfType = (each: Start): boolean => each.worker.type === worker.type;
     this.#check("one task", { concurrency: 1 }, (each) => each.task.id === task.id);
     this.#checkWorker(worker);
+    this.#checkProcess(worker);
     this.#check("a type", perType, isOfType);
     if (start.key !== null)
       this.#check("a key", this.overridden.get(keyName) ?? perKey, (each) => isOfType(each) && each.key === start.key);
@@ -110,6 +112,14 @@ export class Limits {
   #checkWorker(worker: Slots): void {
     const hasSlot = (each: Start): boolean => each.worker === worker && (!each.mayBeParked || each.steps.size > 0);
     this.#check("a worker", { concurrency: worker.capacity }, hasSlot);
+  }
+
+  #checkProcess({ sharedLimit }: Slots): void {
+    if (sharedLimit === undefined) return;
+    const starts = [...this.#running].filter(({ worker }) => worker.sharedLimit === sharedLimit);
+    // The tasks of a batch start together, and count as one.
+    const calls = new Map(starts.map((each) => [each.worker.type === "item" ? each.at : each, each]));
+    this.#check("a process", sharedLimit, (each) => [...calls.values()].includes(each));
   }
 
   #check(scope: string, { concurrency = Infinity, rate }: KeyLimits = {}, isInScope: (start: Start) => boolean): void {

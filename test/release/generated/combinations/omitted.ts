@@ -26,6 +26,7 @@ const BY_REASON: Record<string, Record<string, string>> = {
     TaskReference: "type id",
     DebounceOptions: "key windowMs",
     UniqueOptions: "key until",
+    SharedLimit: "concurrency",
     RewindChoices: "from",
     TaskStartOptions: "input",
     TaskStepFilter: "name state",

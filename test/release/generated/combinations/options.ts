@@ -84,6 +84,10 @@ export const OPTIONS: Record<string, (random: SeededRandom, library: MemoryLibra
     "KeepLatest.failed": (random) => ({ type: { keepLatest: { failed: random.below(5) } } }),
     "KeepLatest.cancelled": (random) => ({ type: { keepLatest: { cancelled: random.below(3) } } }),
     "TaskWorkerOptions.concurrency": (random) => ({ worker: { concurrency: pick(random, [2, 10, MANY]) } }),
+    // Each process has its own copy, for all its workers.
+    "TaskWorkerOptions.sharedLimit": (random, { core }) => ({
+      worker: { sharedLimit: new core.SharedLimit({ concurrency: pick(random, [1, 3, 10]) }) },
+    }),
     "TaskWorkerOptions.replace": () => ({ worker: { replace: true } }),
     "TaskWorkerOptions.sharedStarts": () => ({ worker: { sharedStarts: true } }),
     "TaskWorkerOptions.eagerStart": () => ({ worker: { eagerStart: true } }),
