@@ -51,7 +51,7 @@ export class Standby {
   }
 
   /** The other scheduler may be slow, or ignore this schedule, so a run waits for at most a quarter of its grace period. */
-  mayWait({ next, everyMs, cron }: StoredSchedule): boolean {
+  mayWait({ next, everyMs, cron }: Pick<StoredSchedule, "next" | "cron"> & { readonly everyMs?: number }): boolean {
     const hasSeconds = cron !== undefined && cron.trim().split(/\s+/).length > 5;
     const leastIntervalMs = everyMs ?? (hasSeconds ? 1_000 : 60_000);
     return this.#clock.wallClock() - (next ?? 0) < Math.min(MAX_WAIT_MS, Math.max(QUIET_MS, leastIntervalMs / 8));
