@@ -9,6 +9,7 @@ import { deleteOp, getOp, isAbsent, putOp } from "../../../src/client/kv/request
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
+import { watchPrefix } from "./clients.ts";
 
 const LIMIT = { timeoutMs: 60_000 };
 const PATIENT = { ...LIMIT, connectTimeoutMs: 60_000, sessionTtlMs: 120_000 };
@@ -60,6 +61,8 @@ async function useStore(q, pool, schema) {
   await pool.query(`SELECT ${schema}.check_guards('1:61', 0)`);
   assert.equal(await task.result(LIMIT), 2);
   assert.equal((await type.page({ state: "done", order: "newest" })).tasks.length, 1);
+  // So many watches read the log with a query of their own.
+  await Promise.all(Array.from({ length: 70 }, (_, n) => watchPrefix(q, `watched/${n}`).ready));
   await store.compact((await q.kv.put("last", "")).revision);
 }
 
