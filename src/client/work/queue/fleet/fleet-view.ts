@@ -8,7 +8,6 @@
  * A task worker always watches `u/`. A queue's consumer reads it with each scan until it is part of a fleet.
  * Ranks are hints, on which consumers may briefly disagree. `delays.ts` turns them into delays.
  */
-import { inBackground } from "../../../../shared/arguments/background.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { clusterGeneration } from "../../../connection/cluster-change.ts";
 import type { Store } from "../../../connection/store.ts";
