@@ -186,11 +186,11 @@ export async function runWorkers<In, Out>(ctx: ClientContext, type: TaskDefiniti
   const { random, shared, incarnation } = ctx;
   for (;;) {
     const { capacity, eagerStart, totalConcurrency: concurrency } = stepsPlanOf(ctx);
-    const shared =
+    const limited =
       concurrency === undefined
         ? {}
         : { sharedLimit: ctx.cached("shared limit", () => new SharedLimit({ concurrency })) };
-    const worker = type.start({ concurrency: capacity, eagerStart, ...shared });
+    const worker = type.start({ concurrency: capacity, eagerStart, ...limited });
     // Tasks fail on purpose here. The listener keeps them out of the output.
     worker.on("failed", () => undefined);
     worker.ended.catch((error: unknown) => shared.reportUnexpected(incarnation, `the worker of ${type.name}`, error));
