@@ -147,7 +147,7 @@ test("a batch fills in one slot, and starts early when another type needs it", a
   await submit("a", 1, 1);
   await world.advance(50);
   assert.deepEqual(
-    starts.map(({ type, size }) => `${type} ${size}`),
+    starts.map(({ type, size }) => [type, size].join(" ")),
     ["rows 4", "rows 3", "a 1"],
   );
 });

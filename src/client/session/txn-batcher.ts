@@ -10,8 +10,8 @@
  * Transactions go through the session (`client/session/exactly-once-writer.ts`), so their outcome is known even if the
  * response is lost. In that case only the branch that each write took is unknown. It is determined by evaluating the
  * conditions at the previous revision or, if that is compacted, from the current keys (`infer-outcome.ts`). Conditions
- * are therefore limited to equality of the create or modification revision (0 means absent), and the absence of a
- * range.
+ * are therefore limited to equality of the create or modification revision (0 means absent), the absence of a
+ * range, and an upper bound on the version of a key.
  *
  * A write that the store rejects does not fail the others: the batch is split in half repeatedly until that write is
  * isolated. The same happens to a write that would have to wait (`DatabaseServer.tryTxn`), which is then retried alone.
