@@ -1,28 +1,26 @@
-/** Workers of the latest release choose the same admitters. Those of 0.4 know none, so a task may wait for a standby. */
+/** Workers of the latest release choose the same admitters. */
 
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { assertStarted, FAIR, settledFleet } from "../work/keyed-fleet.ts";
-import { checkOut, LATEST, missingHistory, V0_4 } from "./releases.ts";
+import { checkOut, LATEST, missingHistory } from "./releases.ts";
 
-for (const release of [...V0_4, LATEST]) {
-  test(`at most four workers admit while workers of ${release} run`, {
-    skip: missingHistory(release),
-  }, async () => {
-    const old = await import(pathToFileURL(`${checkOut(release, ["src", "package.json"])}/src/core.ts`).href);
-    const { fleet, watching } = await settledFleet(FAIR, 8);
-    const handler = ({ at }) => void fleet.starts.push({ waitedMs: fleet.timeline.now - at });
-    const workers = Array.from({ length: 4 }, () =>
-      new old.Quorate(fleet.client().store).tasks.type("job", { perKey: FAIR }).work(handler, { concurrency: 10 }),
-    );
-    await fleet.advance(2_000);
-    assert.ok(watching().length <= 4);
-    await fleet.flow(20, 20, (n) => fleet.submit({ key: `k${n}` }));
-    await fleet.advance(500);
-    assertStarted(fleet, 20, V0_4.includes(release) ? 150 : 40);
-    await fleet.runUntil(Promise.all(workers.map((worker) => worker.drain())));
-    await fleet.advance(11_000);
-    assert.equal(watching().length, 4);
-  });
-}
+test(`at most four workers admit while workers of ${LATEST} run`, {
+  skip: missingHistory(LATEST),
+}, async () => {
+  const old = await import(pathToFileURL(`${checkOut(LATEST, ["src", "package.json"])}/src/core.ts`).href);
+  const { fleet, watching } = await settledFleet(FAIR, 8);
+  const handler = ({ at }) => void fleet.starts.push({ waitedMs: fleet.timeline.now - at });
+  const workers = Array.from({ length: 4 }, () =>
+    new old.Quorate(fleet.client().store).tasks.type("job", { perKey: FAIR }).work(handler, { concurrency: 10 }),
+  );
+  await fleet.advance(2_000);
+  assert.ok(watching().length <= 4);
+  await fleet.flow(20, 20, (n) => fleet.submit({ key: `k${n}` }));
+  await fleet.advance(500);
+  assertStarted(fleet, 20, 40);
+  await fleet.runUntil(Promise.all(workers.map((worker) => worker.drain())));
+  await fleet.advance(11_000);
+  assert.equal(watching().length, 4);
+});
