@@ -1,0 +1,95 @@
+/** Counts what four worker processes ask of the store with 1 and with 100 task types, in virtual time. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
+import { addClient } from "./program.ts";
+
+const PROCESSES = 4;
+/**
+ * [calls of the store, ranges that are read or compared, new watches], before a connection combines reads. A start and an
+ * idle second are for one process. A task and the replacement of one process are for all of them.
+ */
+const BUDGETS = {
+  1: { start: [12, 24, 8], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [35, 130, 12] },
+  100: { start: [440, 1_400, 300], "idle second": [1.2, 5, 0], task: [7, 115, 0], deploy: [1_250, 6_000, 300] },
+};
+
+const rangesOf = ({ compare, success }) =>
+  success.reduce(
+    (sum, { type, request }) => sum + (type === "txn" ? rangesOf(request) : Number(type === "range")),
+    compare.length,
+  );
+
+function application(types: number) {
+  const world = new MemoryWorld();
+  const producer = addClient(world).q;
+  const cost = [0, 0, 0];
+  const started: unknown[] = [];
+  const add = (...counts: number[]) => {
+    for (const [at, count] of counts.entries()) cost[at] += count;
+  };
+  const launch = ({ missesEvents = false } = {}) => {
+    const { q, store, sleep } = addClient(world);
+    store.clock.wallClock = () => producer.store.clock.wallClock();
+    const [txn, range, watch] = [store.txn.bind(store), store.range.bind(store), store.watch.bind(store)];
+    store.txn = (request, call) => (add(1, rangesOf(request)), txn(request, call));
+    store.range = (request, call) => (add(1, 1), range(request, call));
+    store.watch = (request, call) => (
+      add(0, 0, 1), watch(missesEvents ? { ...request, without: ["put", "delete"] } : request, call)
+    );
+    const handler = (input) => (started.push(input), sleep(250));
+    for (let n = 0; n < types; n++) q.tasks.type(`type${n}`).work(handler, { concurrency: 5 });
+    return q;
+  };
+  const submit = (type: number, input: unknown, options = {}) =>
+    world.runUntil(producer.tasks.type(`type${type}`).submit(input, options));
+  return { world, cost, started, launch, submit };
+}
+
+for (const [types, budgets] of Object.entries(BUDGETS).map(([count, each]) => [Number(count), each] as const)) {
+  test(`processes with ${types} task types stay within their budgets`, async (t) => {
+    const { world, cost, started, launch, submit } = application(types);
+    const check = async (phase: string, units: number, run: () => Promise<unknown>) => {
+      cost.fill(0);
+      await run();
+      const used = cost.map((count) => count / units);
+      t.diagnostic(`${phase}: ${used.join(", ")}`);
+      assert.ok(used[0] > 0 && used.every((count, at) => count <= budgets[phase][at]), `${phase}: ${used.join(", ")}`);
+    };
+    for (let n = 0; n < types; n++) await submit(n, "tomorrow", { delayMs: 86_400_000 });
+    const processes = [];
+    await check("start", PROCESSES, () => {
+      while (processes.length < PROCESSES) processes.push(launch());
+      return world.advance(500);
+    });
+    await world.advance(5_000);
+    await check("idle second", PROCESSES * 10, () => world.advance(10_000));
+    await check("task", 50, async () => {
+      for (let n = 0; n < 50; n++) await submit((n * n) % types, n).then(() => world.advance(100));
+    });
+    await check("deploy", 1, async () => {
+      launch();
+      await world.advance(500);
+      await world.runUntil(processes[0].close());
+      await world.advance(500);
+    });
+    assert.deepEqual(
+      started,
+      Array.from({ length: 50 }, (_, n) => n),
+    );
+  });
+}
+
+test("after a long idle time, one poll finds a task of any type that no wake-up announced", async () => {
+  const { world, started, launch, submit } = application(50);
+  for (const type of [0, 49]) await submit(type, "tomorrow", { delayMs: 86_400_000 });
+  launch({ missesEvents: true });
+  for (const type of [0, 20, 49]) {
+    for (const delayMs of [0, 500]) {
+      await world.advance(8_000);
+      await submit(type, type, { delayMs });
+      await world.advance(1_300);
+      assert.deepEqual(started.splice(0), [type]);
+    }
+  }
+});
