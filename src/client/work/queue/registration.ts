@@ -58,12 +58,10 @@ export class Registration {
   }
 
   async open(concurrency: number, weight: number): Promise<void> {
-    const { layout, settings, sessions } = this.#options.queue;
-    const startedAt = Math.floor(sessions.store.clock.wallClock());
+    const { layout, settings } = this.#options.queue;
     if (this.limited === undefined) this.help.onRegistering();
-    const registeredAt = await this.scanner.register(weight, concurrency, settings);
     const names = { batcher: this.batcher, layout, consumerId: this.#consumerId };
-    this.#entry = new RegistryEntry({ ...names, registeredAt, startedAt, settings: settings?.encoded });
+    this.#entry = await RegistryEntry.create(names, this.#options.partitions.fleet, { concurrency, weight }, settings);
     this.#onRegistered();
   }
 

@@ -10,20 +10,16 @@
 
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
-import { BACKGROUND_CALLER } from "../../../context/caller.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { getPrefixOp, type Reads, type Results, readNamed, resultsOf } from "../../../kv/multi-read.ts";
-import { comparison, getOp, prefixEnd, putOp } from "../../../kv/requests.ts";
+import { getPrefixOp, type Reads, type Results, readNamed } from "../../../kv/multi-read.ts";
+import { getOp, prefixEnd } from "../../../kv/requests.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
 import type { SharedSlots } from "../../shared-limit.ts";
 import type { Starts } from "../../starts.ts";
-import { encodeRegistration } from "../../workers.ts";
 import { GRACE_MS } from "../fleet/delays.ts";
 import type { Partitions } from "../fleet/partitions.ts";
-import type { AnnouncedSettings } from "../fleet/registry-entry.ts";
 import type { RosterWriter } from "../fleet/roster-writer.ts";
 import { censusOf, censusReads, isEmpty } from "../store/census.ts";
-import { formatGuard } from "../store/format-version.ts";
 import { type Layout, LOWEST_PRIORITY, messageIdOf, visiblePartition } from "../store/layout.ts";
 import type { PauseState } from "../store/pause.ts";
 import { promoteAll } from "../store/promotion.ts";
@@ -90,7 +86,6 @@ export class Scanner {
   readonly #store: Store;
   readonly #layout: Layout;
   readonly #partitions: Partitions;
-  readonly #consumerId: ByteString;
   readonly #pause: PauseState;
   readonly #batcher: TxnBatcher;
   readonly #claimer: Claimer;
@@ -132,7 +127,6 @@ export class Scanner {
     this.#batcher = batcher;
     this.#layout = layout;
     this.#partitions = partitions;
-    this.#consumerId = consumerId;
     this.#pause = pause;
     this.#rotation = rotation;
     this.#help = help;
@@ -143,34 +137,6 @@ export class Scanner {
     this.#stealing = new WorkStealing(this.#store.random);
     const parts = { batcher, layout, partitions, pause, help, claimer: this.#claimer, urgent: this.#urgent };
     this.#fair = tickets && new FairClaims(tickets, parts, this.#source());
-  }
-
-  /** Registers the consumer and finds its partitions. Returns the revision of the registration. */
-  async register(capacity: number, concurrency: number, settings?: AnnouncedSettings): Promise<number> {
-    if (settings?.offersRecord) this.#offerRecord(settings.encoded);
-    const registration = encodeRegistration(this.#store, concurrency, { settings: settings?.encoded });
-    const consumers = getPrefixOp(this.#layout.consumers);
-    const success = [
-      putOp(this.#layout.consumer(this.#consumerId), `${capacity}`, this.#batcher.session.id),
-      putOp(this.#layout.registration(this.#consumerId), registration, this.#batcher.session.id),
-      consumers,
-    ];
-    const { responses, revision } = await this.#batcher.add({
-      guard: formatGuard(this.#layout),
-      caller: BACKGROUND_CALLER,
-      request: { compare: [], success, failure: [] },
-    });
-    const found = responses === null ? undefined : resultsOf(consumers, responses.slice(-1)).kvs;
-    this.#partitions.fleet.onRegistered(this.#consumerId, found, revision);
-    return revision;
-  }
-
-  /** Shares the registration's transaction. If it fails, `../../tasks/worker/settings-keeper.ts` writes the record. */
-  #offerRecord(encoded: string): void {
-    const { registrations, settings } = this.#layout;
-    const compare = [comparison(registrations, { createRevision: 0 }, "=", prefixEnd(registrations))];
-    const request = { compare, success: [putOp(settings, encoded)], failure: [] };
-    this.#batcher.add({ guard: formatGuard(this.#layout), caller: BACKGROUND_CALLER, request }).catch(() => undefined);
   }
 
   /** Sets the messages that `claim` leaves in the queue. Call it between claims. */

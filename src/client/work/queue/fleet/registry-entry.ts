@@ -1,14 +1,18 @@
 /**
- * Updates and removes a consumer's two keys in the worker registry (`../../workers.ts`). A paused or unavailable consumer has
+ * Writes and removes a consumer's two keys in the worker registry (`../../workers.ts`). A paused or unavailable consumer has
  * no `u/` key, so the other consumers, of any release, take over its partitions.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { deleteOp, putOp } from "../../../kv/requests.ts";
+import { BACKGROUND_CALLER } from "../../../context/caller.ts";
+import { getPrefixOp, resultsOf } from "../../../kv/multi-read.ts";
+import { comparison, deleteOp, prefixEnd, putOp } from "../../../kv/requests.ts";
 import { MAX_WEIGHT } from "../../../placement/placement.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
 import type { Throttle } from "../../outage/throttle.ts";
 import { encodeRegistration } from "../../workers.ts";
+import { formatGuard } from "../store/format-version.ts";
 import type { Layout } from "../store/layout.ts";
+import type { FleetView } from "./fleet-view.ts";
 
 export interface RegistryEntryOptions {
   readonly batcher: TxnBatcher;
@@ -33,7 +37,38 @@ export class RegistryEntry {
   /** The create and modification revisions of the `u/` key, or null while it is absent. */
   revisions: { readonly registeredAt: number; readonly modifiedAt: number } | null;
 
-  constructor(options: RegistryEntryOptions) {
+  /** Creates the keys, and tells `fleet` of the other consumers. */
+  static async create(
+    { batcher, layout, consumerId }: Pick<RegistryEntryOptions, "batcher" | "layout" | "consumerId">,
+    fleet: FleetView,
+    { concurrency, weight }: { readonly concurrency: number; readonly weight: number },
+    announced: AnnouncedSettings | undefined,
+  ): Promise<RegistryEntry> {
+    const { store, id } = batcher.session;
+    const [startedAt, settings] = [Math.floor(store.clock.wallClock()), announced?.encoded];
+    const write = { guard: formatGuard(layout), caller: BACKGROUND_CALLER };
+    if (announced?.offersRecord) {
+      const compare = [comparison(layout.registrations, { createRevision: 0 }, "=", prefixEnd(layout.registrations))];
+      const request = { compare, success: [putOp(layout.settings, announced.encoded)], failure: [] };
+      // This shares the registration's transaction. If it fails, `../../tasks/worker/settings-keeper.ts` writes the record.
+      batcher.add({ ...write, request }).catch(() => undefined);
+    }
+    const consumers = getPrefixOp(layout.consumers);
+    const success = [
+      putOp(layout.consumer(consumerId), `${weight}`, id),
+      putOp(layout.registration(consumerId), encodeRegistration(store, concurrency, { settings }), id),
+      consumers,
+    ];
+    const { responses, revision } = await batcher.add({ ...write, request: { compare: [], success, failure: [] } });
+    fleet.onRegistered(
+      consumerId,
+      responses === null ? undefined : resultsOf(consumers, responses.slice(-1)).kvs,
+      revision,
+    );
+    return new RegistryEntry({ batcher, layout, consumerId, registeredAt: revision, startedAt, settings });
+  }
+
+  private constructor(options: RegistryEntryOptions) {
     this.#options = options;
     this.revisions = { registeredAt: options.registeredAt, modifiedAt: options.registeredAt };
   }
