@@ -11,7 +11,7 @@ const PROCESSES = 4;
  */
 const BUDGETS = {
   1: { start: [12, 24, 8], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [35, 130, 12] },
-  100: { start: [440, 1_400, 300], "idle second": [1.2, 5, 0], task: [7, 115, 0], deploy: [1_250, 6_000, 300] },
+  100: { start: [440, 1_400, 300], "idle second": [1.2, 5, 0], task: [7, 125, 0], deploy: [950, 3_400, 300] },
 };
 
 const rangesOf = ({ compare, success }) =>

@@ -66,3 +66,17 @@ test("a worker that has compared equal peers reports a later one that differs", 
   await fleet.advance(125_000);
   assert.match(warnings.join(), /attempts is 2 in this worker, but 3 in another/);
 });
+
+test("workers that take over a quiet type without a scan start its delayed and new tasks on time", async () => {
+  const fleet = await fleetOf(6);
+  await fleet.runUntil(fleet.submit({ delayMs: 16_000 }, 1));
+  await fleet.advance(3_000);
+  for (const { q } of fleet.workers.slice(0, 2)) await fleet.runUntil(q.close());
+  await fleet.advance(13_200);
+  assert.deepEqual(
+    fleet.starts.splice(0).map(({ waitedMs }) => waitedMs >= 16_000 && waitedMs < 16_100),
+    [true],
+  );
+  await fleet.runUntil(fleet.workers[2].q.close());
+  await assertStarts(fleet, 8, 10);
+});

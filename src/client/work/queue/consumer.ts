@@ -37,6 +37,7 @@ import type { Delivery } from "./delivery/delivery.ts";
 import { Dispatcher } from "./delivery/dispatcher.ts";
 import { PrefetchWindow } from "./delivery/prefetch-window.ts";
 import { Fetcher } from "./fetcher.ts";
+import { Emptiness } from "./fleet/emptiness.ts";
 import { FleetView } from "./fleet/fleet-view.ts";
 import { Partitions } from "./fleet/partitions.ts";
 import type { Sampler } from "./fleet/sample.ts";
@@ -73,7 +74,12 @@ export class Consumer<T> implements AsyncDisposable {
     const { store } = queue.sessions;
     const { clock } = store;
     const pause = new PauseState(store, queue.layout.paused);
-    const partitions = new Partitions(new FleetView(store, queue.layout), queue.layout.partitions, clock.now());
+    const partitions = new Partitions(
+      new FleetView(store, queue.layout),
+      new Emptiness(store),
+      queue.layout.partitions,
+      clock.now(),
+    );
     const onDemand = (): void => this.#fetcher.onDemand();
     const buffer = new ReceiveBuffer<Delivery<T>>(clock, {
       start: () => this.#start(),

@@ -8,6 +8,7 @@
  * So is a message that has a ticket (`fair-claims.ts`).
  */
 
+import { inBackground } from "../../../../shared/arguments/background.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
@@ -16,6 +17,7 @@ import { getOp, prefixEnd } from "../../../kv/requests.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
 import type { SharedSlots } from "../../shared-limit.ts";
 import type { Starts } from "../../starts.ts";
+import { hasManyConsumers } from "../fleet/consumer-count.ts";
 import { GRACE_MS } from "../fleet/delays.ts";
 import type { Partitions } from "../fleet/partitions.ts";
 import type { RosterWriter } from "../fleet/roster-writer.ts";
@@ -109,6 +111,7 @@ export class Scanner {
   #othersWaiting = 0;
   /** Whether a census would probably not save the next scan of other consumers' partitions. */
   #skipsCensus = false;
+  #hasCounted = false;
   #messagesSeenAt = Number.NEGATIVE_INFINITY;
   /** When this consumer promotes the first delayed message, or null if it leaves that to others. */
   #nextDue: number | null = null;
@@ -287,6 +290,7 @@ export class Scanner {
     reads: Shape,
     ctx: OperationContext,
     isCensus = false,
+    isBackground = false,
   ): Promise<{ results: Results<Shape>; revision: number }> {
     const layout = this.#layout;
     const sample = this.#partitions.sampler?.();
@@ -302,7 +306,7 @@ export class Scanner {
     const { needsLinearizableScan } = this.#partitions;
     const call = { ...ctx.callOptions(), consistency: needsLinearizableScan ? "linearizable" : "session" } as const;
     const { results, consumers, delayed, paused, sampled, revision } = await ctx.race(
-      readNamed(this.#store, all, call),
+      readNamed(this.#store, all, isBackground ? inBackground(call) : call),
     );
     if (needsLinearizableScan) this.#partitions.recordLinearizableScan();
     for (const { kvs } of consumers) this.#partitions.fleet.onScanned(kvs);
@@ -343,12 +347,26 @@ export class Scanner {
     return !this.#hasDueMessages && this.#partitions.dirtyExcept([]).length > 1;
   }
 
+  /** If no wake-up has caused the count, a client with many consumers may make one for each, so they share requests. */
+  async #count(
+    ctx: OperationContext,
+    isCensus: boolean,
+  ): Promise<{ results: Results<ReturnType<typeof censusReads>>; revision: number }> {
+    const { emptiness } = this.#partitions;
+    const isBackground =
+      hasManyConsumers(this.#store) && (!this.#hasCounted || emptiness.seemsEmpty) && !this.#hasDueMessages;
+    const read = await this.#read(censusReads(this.#layout), ctx, isCensus, isBackground);
+    this.#hasCounted = true;
+    emptiness.emptyAt = isEmpty(read.results) ? read.revision : null;
+    return read;
+  }
+
   /** Updates the state of all partitions with one small read. */
   async #takeCensus(ctx: OperationContext): Promise<void> {
     const partitions = this.#partitions;
     const dirty = partitions.dirtyExcept([]);
     const startedAt = this.#store.clock.now();
-    const { results, revision } = await this.#read(censusReads(this.#layout), ctx, true);
+    const { results, revision } = await this.#count(ctx, true);
     const [census, poll, now] = [censusOf(results), partitions.pendingPoll, this.#store.clock.now()];
     partitions.roster.recordRead(now - startedAt);
     partitions.pendingPoll = null;
@@ -363,7 +381,7 @@ export class Scanner {
   async #confirmEmpty(ctx: OperationContext): Promise<boolean> {
     const partitions = this.#partitions;
     const dirty = partitions.dirtyExcept([]);
-    const { results, revision } = await this.#read(censusReads(this.#layout), ctx);
+    const { results, revision } = await this.#count(ctx, false);
     if (isEmpty(results)) for (const partition of dirty) partitions.markScanned(partition, revision);
     else this.#messagesSeenAt = this.#store.clock.now();
     return isEmpty(results);

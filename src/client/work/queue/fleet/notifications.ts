@@ -91,19 +91,18 @@ export class Notifications {
 
   #onIgnored(now: number): void {
     const { partitions } = this.#watched;
-    partitions.hasIgnoredWakeUp = true;
     if (now >= this.#ignored.until) this.#ignored = { count: 0, until: now + PERIOD_MS };
-    if (++this.#ignored.count >= MAX_IGNORED && partitions.watchesAll) this.#narrow();
+    if (++this.#ignored.count >= MAX_IGNORED && partitions.emptiness.watchesAll) this.#narrow();
   }
 
   #narrow(): void {
-    this.#watched.partitions.watchesAll = false;
+    this.#watched.partitions.emptiness.watchesAll = false;
     this.#openWatches();
   }
 
   #ranges(): readonly KeyRange[] {
     const { layout, partitions } = this.#watched;
-    if (partitions.watchesAll) return [prefixRange(layout.wakes)];
+    if (partitions.emptiness.watchesAll) return [prefixRange(layout.wakes)];
     const ranges: KeyRange[] = [];
     for (let partition = 0; partition < layout.partitions; partition++) {
       if (partitions.isOwn(partition)) ranges.push({ key: layout.wake(partition), rangeEnd: "" });
@@ -150,15 +149,19 @@ export class Notifications {
   }
 
   /** Returns whether a partition needs a scan. */
-  #applyWakeUps({ events }: RangeState, isListing: boolean): boolean {
+  #applyWakeUps({ events, revision }: RangeState, isListing: boolean): boolean {
     const { store, layout, partitions } = this.#watched;
     const now = store.clock.now();
+    const { emptiness } = partitions;
+    // Revisions can decrease after a restore.
+    if (revision < emptiness.wokenAt) [emptiness.emptyAt, emptiness.wokenAt] = [null, revision];
     let hasWoken = false;
     for (const { kv, prevKv } of events) {
       if (kv.key >= layout.roster) continue;
       // Only earlier releases put the wake-up key of a hidden partition.
       const partition = Number.parseInt(kv.key.slice(layout.wakes.length), 16);
       const visible = visiblePartition(partition);
+      emptiness.wokenAt = Math.max(emptiness.wokenAt, kv.modRevision);
       if (isListing && partitions.wasWokenAt(visible, kv.modRevision)) continue;
       if (!this.#attendsAll && !partitions.isOwn(visible)) {
         if (!isListing) this.#onIgnored(now);
@@ -203,8 +206,8 @@ export class Notifications {
     const { store, partitions } = this.#watched;
     const now = store.clock.now();
     if (!this.#attendsAll && partitions.roster.isOnDuty(now)) {
-      this.#attendsAll = partitions.watchesAll = true;
       partitions.wakeToHelp(now);
+      this.#attendsAll = partitions.emptiness.watchesAll = true;
     }
     this.#openWatches();
   }

@@ -12,6 +12,7 @@
 
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { GRACE_MS } from "./delays.ts";
+import type { Emptiness } from "./emptiness.ts";
 import type { FleetView } from "./fleet-view.ts";
 import type { Roster } from "./roster.ts";
 import type { Sampler } from "./sample.ts";
@@ -46,16 +47,13 @@ const OVERDUE_MS = 100;
 export class Partitions {
   readonly fleet: FleetView;
   readonly roster: Roster;
+  readonly emptiness: Emptiness;
   /** When the first delayed message of the latest read is due, in Unix milliseconds. */
   firstDue: number | null = null;
   /** A poll that the next scan makes with a census (`../store/census.ts`). A full one also lists the consumer's own partitions. */
   pendingPoll: "quick" | "full" | null = null;
   /** Whether the consumer treats all partitions as its own. Change it with `setIgnoresOwners`. */
   ignoresOwners = false;
-  /** Whether the consumer has left a wake-up to others since the last shared poll. */
-  hasIgnoredWakeUp = false;
-  /** False once the queue is so busy that the consumer watches only its own partitions. */
-  watchesAll = true;
   /** Adds reads to every scan and poll. */
   sampler: Sampler | undefined;
   readonly #partitions: readonly PartitionState[];
@@ -63,8 +61,9 @@ export class Partitions {
   /** The announced messages, which all have the same revision. */
   #arrivals: Arrival[] = [];
 
-  constructor(fleet: FleetView, count: number, now: number) {
+  constructor(fleet: FleetView, emptiness: Emptiness, count: number, now: number) {
     this.fleet = fleet;
+    this.emptiness = emptiness;
     this.roster = fleet.roster;
     fleet.onChange((changedAt) => this.#assign(changedAt));
     this.#partitions = Array.from({ length: count }, () => ({
@@ -78,6 +77,7 @@ export class Partitions {
   /** Assigns the partitions to the consumers in proportion to their weights. */
   #assign(now: number): void {
     const { members, consumerId } = this.fleet;
+    const needsScan = !this.emptiness.needsNoScan(this.firstDue);
     const owned = new Map(members.map(({ id }) => [id, 0]));
     for (const [index, partition] of this.#partitions.entries()) {
       const wasOwn = partition.own;
@@ -85,7 +85,7 @@ export class Partitions {
       owned.set(owner, (owned.get(owner) ?? 0) + 1);
       partition.own = this.ignoresOwners || owner === consumerId;
       // The previous owner may have crashed, in which case its claims expired without a wake-up.
-      if (!wasOwn && partition.own) this.#forceScan(partition, now);
+      if (!wasOwn && partition.own && needsScan) this.#forceScan(partition, now);
     }
     this.roster.setMembers(owned, consumerId);
   }
@@ -163,6 +163,7 @@ export class Partitions {
 
   /** Like `wakeAll`, but also ends the grace periods that have begun. */
   wakeToHelp(now: number): void {
+    if (this.emptiness.needsNoScan(this.firstDue)) return;
     this.wakeAll(now);
     for (const partition of this.#partitions) partition.firstRevision = 0;
   }

@@ -2,8 +2,9 @@
 import type { Scheduled } from "../../../../environment.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { Layout } from "../store/layout.ts";
+import { hasManyConsumers } from "./consumer-count.ts";
 import type { Partitions } from "./partitions.ts";
-import { type IdleConsumer, isShared, jittered, sharedPoll } from "./shared-poll.ts";
+import { type IdleConsumer, jittered, sharedPoll } from "./shared-poll.ts";
 
 const PROMOTION_SLACK_MS = 2;
 /** Every fifth poll covers all partitions, because their owners may be busy. */
@@ -38,8 +39,11 @@ export class Polling {
     this.#isIdle = false;
     this.#jitteredMs = jittered(this.#store, this.intervalMs);
     const delayMs = Math.max(1, Math.min(this.#jitteredMs, this.#untilWorkMs(nextDue)));
-    const needsOwnTimer = (): boolean => this.#untilWorkMs(nextDue) <= 2 * this.intervalMs;
-    if (!(wasIdle || isShared(this.#store, this.intervalMs)) || needsOwnTimer()) {
+    // A consumer that came on duty without a scan has yet to plan the promotion.
+    const { roster, firstDue } = this.#partitions;
+    const due = nextDue ?? (roster.isOnDuty(this.#store.clock.now()) ? firstDue : null);
+    const needsOwnTimer = (): boolean => this.#untilWorkMs(due) <= 2 * this.intervalMs;
+    if (!(wasIdle || hasManyConsumers(this.#store)) || needsOwnTimer()) {
       const timer = this.#store.clock.after(delayMs, () => {
         this.#isIdle = delayMs === this.#jitteredMs;
         wake();

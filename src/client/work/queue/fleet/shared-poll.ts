@@ -22,7 +22,6 @@ import type { Sample } from "./sample.ts";
 /** etcd's limit for a transaction. */
 const MAX_READS = 128;
 const READS_PER_CONSUMER = 5;
-const COMPARISONS_PER_CONSUMER = 3;
 /** Fewer empty queues are read with the others, which saves a request. */
 const MIN_COMPARED = 8;
 const CALL = inBackground({ consistency: "linearizable" } as const);
@@ -47,10 +46,6 @@ export function jittered({ random }: Store, intervalMs: number): number {
   return intervalMs * (0.75 + random.uint32() / 2 ** 33);
 }
 
-export function isShared(store: Store, intervalMs: number): boolean {
-  return polls.get(store)?.has(intervalMs) === true;
-}
-
 export function sharedPoll(store: Store, intervalMs: number): SharedPoll {
   const byInterval = polls.get(store) ?? new Map<number, SharedPoll>();
   const poll = byInterval.get(intervalMs) ?? new SharedPoll(store, intervalMs);
@@ -65,8 +60,6 @@ export class SharedPoll {
   #timer: Scheduled | null = null;
   #scheduledAt = 0;
   #readsInFlight = 0;
-  /** The revision at which each consumer's queue was last seen without ready or claimed messages. */
-  readonly #emptyAt = new WeakMap<IdleConsumer, number>();
   /** Whether the store's revision was the same at the last two comparisons. */
   #isStoreStill = false;
 
@@ -121,7 +114,6 @@ export class SharedPoll {
     if (consumers.length > 0) this.#schedule(jittered(this.#store, this.#intervalMs));
     const samples = new Map(consumers.map((consumer) => [consumer, consumer.partitions.sampler?.()]));
     const empty = consumers.filter((consumer) => samples.get(consumer) === undefined && this.#seemsEmpty(consumer));
-    for (const { partitions } of consumers) partitions.hasIgnoredWakeUp = false;
     if (empty.length >= MIN_COMPARED) {
       for (const consumer of empty) samples.delete(consumer);
       void this.#track(empty, this.#confirmEmpty(empty));
@@ -131,9 +123,10 @@ export class SharedPoll {
 
   /** A wrong guess only makes the comparisons fail. */
   #seemsEmpty(consumer: IdleConsumer): boolean {
-    const { fleet, watchesAll, hasIgnoredWakeUp } = consumer.partitions;
-    if (!this.#emptyAt.has(consumer) || !fleet.isWatched || this.#isDue(consumer)) return false;
-    return !hasIgnoredWakeUp && (watchesAll || this.#isStoreStill);
+    const { fleet, emptiness } = consumer.partitions;
+    return (
+      emptiness.seemsEmpty && fleet.isWatched && !this.#isDue(consumer) && (emptiness.watchesAll || this.#isStoreStill)
+    );
   }
 
   #isDue({ partitions: { firstDue } }: IdleConsumer): boolean {
@@ -156,10 +149,10 @@ export class SharedPoll {
     const revision = this.#isStoreStill ? await this.#compare(consumers.slice(0, 1)) : null;
     const changed: IdleConsumer[] = [];
     for (const consumer of consumers) {
-      if (this.#emptyAt.get(consumer) === revision) consumer.onPolled();
+      if (revision !== null && consumer.partitions.emptiness.emptyAt === revision) consumer.onPolled();
       else changed.push(consumer);
     }
-    const count = Math.floor(MAX_READS / COMPARISONS_PER_CONSUMER);
+    const count = Math.floor(MAX_READS / (changed.every(({ layout }) => layout.hasHidden) ? 2 : 3));
     while (changed.length > 0) {
       const group = changed.splice(0, count);
       void this.#track(group, this.#compareOrRead(group));
@@ -168,10 +161,11 @@ export class SharedPoll {
 
   async #compareOrRead(consumers: readonly IdleConsumer[]): Promise<void> {
     const revision = await this.#compare(consumers);
-    this.#isStoreStill = consumers.some((consumer) => this.#emptyAt.get(consumer) === revision);
+    this.#isStoreStill =
+      revision !== null && consumers.some(({ partitions }) => partitions.emptiness.emptyAt === revision);
     if (revision === null) return this.#readAll([...consumers], []);
     for (const consumer of consumers) {
-      this.#emptyAt.set(consumer, revision);
+      consumer.partitions.emptiness.emptyAt = revision;
       consumer.onPolled();
     }
   }
@@ -206,14 +200,10 @@ export class SharedPoll {
       const { layout, partitions } = consumer;
       const [due = null] = delayed.kvs.map(({ key }) => layout.dueOf(key));
       const isAssigned = registered.every(({ kvs }) => partitions.fleet.matches(kvs));
+      partitions.emptiness.emptyAt = isEmpty(counts) && due === partitions.firstDue ? revision : null;
       if (due !== partitions.firstDue || this.#isDue(consumer) || !isAssigned) this.#wake(consumer);
-      else if (isEmpty(counts)) {
-        this.#emptyAt.set(consumer, revision);
-        consumer.onPolled();
-      } else {
-        this.#emptyAt.delete(consumer);
-        if (censusOf(counts) !== "claimed" || consumer.onAllClaimed()) this.#wake(consumer);
-      }
+      else if (isEmpty(counts)) consumer.onPolled();
+      else if (censusOf(counts) !== "claimed" || consumer.onAllClaimed()) this.#wake(consumer);
     }
   }
 }
