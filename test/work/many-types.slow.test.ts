@@ -93,3 +93,18 @@ test("after a long idle time, one poll finds a task of any type that no wake-up 
     }
   }
 });
+
+test("a starting process finds backlogs of every size, and lists only the partitions of a small one", async () => {
+  const { world, cost, started, launch, submit } = application(20);
+  const sizes = [1, 1, 1, 1, 1, 1, 1, 1, 2, 8, 9, 20];
+  for (const [type, size] of sizes.entries()) for (let n = 0; n < size; n++) await submit(type, type);
+  launch();
+  await world.advance(100);
+  assert.equal(started.length, 25);
+  assert.ok(cost[1] <= 850, `${cost[1]} ranges`);
+  await world.advance(800);
+  assert.deepEqual(
+    sizes.map((_, type) => started.filter((each) => each === type).length),
+    sizes,
+  );
+});

@@ -21,7 +21,7 @@ import { hasManyConsumers } from "../fleet/consumer-count.ts";
 import { GRACE_MS } from "../fleet/delays.ts";
 import type { Partitions } from "../fleet/partitions.ts";
 import type { RosterWriter } from "../fleet/roster-writer.ts";
-import { censusOf, censusReads, isEmpty } from "../store/census.ts";
+import { censusOf, censusReads, isEmpty, occupiedPartitions } from "../store/census.ts";
 import { type Layout, LOWEST_PRIORITY, messageIdOf, visiblePartition } from "../store/layout.ts";
 import type { PauseState } from "../store/pause.ts";
 import { promoteAll } from "../store/promotion.ts";
@@ -203,7 +203,7 @@ export class Scanner {
     if (chosen.length === 0 && scan.sweep !== null && scan.unswept === 0) return await this.claim(want, ctx);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
     this.#claimedSinceScan += claimed.length;
-    if (chosen.length > 0) this.#messagesSeenAt = this.#store.clock.now();
+    if (chosen.length > 0 && !hasManyConsumers(this.#store)) this.#messagesSeenAt = this.#store.clock.now();
     const lost = chosen.length - claimed.length;
     if (this.#isStealing) this.#stealing.record(claimed.length, lost);
     if (this.#isStealing && claimed.length > 0) this.#callForHelp(claimed, scan.listing.size);
@@ -347,15 +347,19 @@ export class Scanner {
     return !this.#hasDueMessages && this.#partitions.dirtyExcept([]).length > 1;
   }
 
-  /** If no wake-up has caused the count, a client with many consumers may make one for each, so they share requests. */
+  /** Counts the messages, and marks the partitions that have none as scanned. */
   async #count(
     ctx: OperationContext,
     isCensus: boolean,
   ): Promise<{ results: Results<ReturnType<typeof censusReads>>; revision: number }> {
     const { emptiness } = this.#partitions;
-    const isBackground =
-      hasManyConsumers(this.#store) && (!this.#hasCounted || emptiness.seemsEmpty) && !this.#hasDueMessages;
-    const read = await this.#read(censusReads(this.#layout), ctx, isCensus, isBackground);
+    const [hasMany, dirty] = [hasManyConsumers(this.#store), this.#partitions.dirtyExcept([])];
+    // If no wake-up has caused the count, the client may be making one for each of its consumers.
+    const isBackground = hasMany && (!this.#hasCounted || emptiness.seemsEmpty) && !this.#hasDueMessages;
+    const read = await this.#read(censusReads(this.#layout, hasMany && dirty.length > 1), ctx, isCensus, isBackground);
+    const occupied = occupiedPartitions(this.#layout, read.results) ?? dirty;
+    for (const partition of dirty)
+      if (!occupied.includes(partition)) this.#partitions.markScanned(partition, read.revision);
     this.#hasCounted = true;
     emptiness.emptyAt = isEmpty(read.results) ? read.revision : null;
     return read;
@@ -379,11 +383,8 @@ export class Scanner {
 
   /** Replaces a scan that no wake-up has caused with a few counts. Returns false if the queue has messages. */
   async #confirmEmpty(ctx: OperationContext): Promise<boolean> {
-    const partitions = this.#partitions;
-    const dirty = partitions.dirtyExcept([]);
-    const { results, revision } = await this.#count(ctx, false);
-    if (isEmpty(results)) for (const partition of dirty) partitions.markScanned(partition, revision);
-    else this.#messagesSeenAt = this.#store.clock.now();
+    const { results } = await this.#count(ctx, false);
+    if (occupiedPartitions(this.#layout, results) === null) this.#messagesSeenAt = this.#store.clock.now();
     return isEmpty(results);
   }
 
