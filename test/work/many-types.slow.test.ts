@@ -10,7 +10,7 @@ const PROCESSES = 4;
  * idle second are for one process. A task and the replacement of one process are for all of them.
  */
 const BUDGETS = {
-  1: { start: [12, 24, 8], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [35, 130, 12] },
+  1: { start: [13, 140, 8], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [35, 130, 12] },
   100: { start: [440, 1_400, 300], "idle second": [1.2, 5, 0], task: [7, 125, 0], deploy: [950, 3_400, 300] },
 };
 

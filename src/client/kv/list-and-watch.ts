@@ -42,12 +42,14 @@ export interface RangeState {
  * Yields the states of a range until `signal` is aborted, which ends the iteration without an error. `background` is
  * passed to the underlying watch.
  * @param without the kinds of event that the watch leaves out; `kvs` then misses them too
+ * @param firstKey where the first listing begins; `kvs` lacks the keys before it until they change
  */
 export async function* listAndWatch(
   store: Store,
   range: KeyRange,
   { signal, background = false, [BACKGROUND]: yields = false }: WatchCall & BackgroundOption = {},
   without: readonly WatchEvent["type"][] = [],
+  firstKey: ByteString = range.key,
 ): AsyncGenerator<RangeState, void, undefined> {
   const kvs = new Map<ByteString, KeyValue>();
   const watching = new AbortController();
@@ -60,8 +62,11 @@ export async function* listAndWatch(
     while (!ctx.isDone) {
       try {
         const generation = clusterGeneration(store);
-        const { kvs: found, header } = await ctx.race(store.range(rangeRequest(range.key, range), ctx.callOptions()));
+        const { kvs: found, header } = await ctx.race(
+          store.range(rangeRequest(firstKey, { rangeEnd: range.rangeEnd }), ctx.callOptions()),
+        );
         if (generation !== clusterGeneration(store)) continue;
+        firstKey = range.key;
         const { revision } = header;
         const events = reconcile(kvs, found, revision);
         yield { revision, generation, kvs, events };

@@ -81,7 +81,7 @@ const SURPLUS_KEYS = 64;
  * How long a listing is reused, in ms. It goes stale as other consumers claim messages and higher-priority ones arrive.
  */
 const LISTING_TTL_MS = 100;
-/** For this long after a queue had messages, it is scanned without first checking whether it is empty. */
+/** For this long after a count has shown a backlog, the queue is scanned without another. */
 const BUSY_MS = 5_000;
 
 export class Scanner {
@@ -112,7 +112,7 @@ export class Scanner {
   /** Whether a census would probably not save the next scan of other consumers' partitions. */
   #skipsCensus = false;
   #hasCounted = false;
-  #messagesSeenAt = Number.NEGATIVE_INFINITY;
+  #backlogSeenAt = Number.NEGATIVE_INFINITY;
   /** When this consumer promotes the first delayed message, or null if it leaves that to others. */
   #nextDue: number | null = null;
   #promotedAt = Number.NEGATIVE_INFINITY;
@@ -203,7 +203,6 @@ export class Scanner {
     if (chosen.length === 0 && scan.sweep !== null && scan.unswept === 0) return await this.claim(want, ctx);
     const claimed = chosen.length === 0 ? [] : await this.#claimer.claim(chosen);
     this.#claimedSinceScan += claimed.length;
-    if (chosen.length > 0 && !hasManyConsumers(this.#store)) this.#messagesSeenAt = this.#store.clock.now();
     const lost = chosen.length - claimed.length;
     if (this.#isStealing) this.#stealing.record(claimed.length, lost);
     if (this.#isStealing && claimed.length > 0) this.#callForHelp(claimed, scan.listing.size);
@@ -342,7 +341,7 @@ export class Scanner {
   }
 
   get #expectsNothing(): boolean {
-    if (this.#store.clock.now() - this.#messagesSeenAt < BUSY_MS) return false;
+    if (!hasManyConsumers(this.#store) || this.#store.clock.now() - this.#backlogSeenAt < BUSY_MS) return false;
     if (!this.#partitions.needsLinearizableScan || this.#rotation.sweep !== null) return false;
     return !this.#hasDueMessages && this.#partitions.dirtyExcept([]).length > 1;
   }
@@ -384,7 +383,7 @@ export class Scanner {
   /** Replaces a scan that no wake-up has caused with a few counts. Returns false if the queue has messages. */
   async #confirmEmpty(ctx: OperationContext): Promise<boolean> {
     const { results } = await this.#count(ctx, false);
-    if (occupiedPartitions(this.#layout, results) === null) this.#messagesSeenAt = this.#store.clock.now();
+    if (occupiedPartitions(this.#layout, results) === null) this.#backlogSeenAt = this.#store.clock.now();
     return isEmpty(results);
   }
 

@@ -42,6 +42,7 @@ export class Notifications {
   #route: number | undefined;
   /** Whether the consumer acts on the wake-ups of other consumers' partitions. */
   #attendsAll = true;
+  #hasWatched = false;
   #ignored = { count: 0, until: Number.NEGATIVE_INFINITY };
 
   constructor(watched: Watched) {
@@ -131,10 +132,20 @@ export class Notifications {
   }
 
   async #watch(range: KeyRange, signal: AbortSignal): Promise<void> {
-    const { store, pause, onChange } = this.#watched;
+    const { store, layout, partitions, pause, onChange } = this.#watched;
+    // A new consumer scans every partition, so it needs no earlier wake-ups.
+    const isFirst = !this.#hasWatched;
+    this.#hasWatched = true;
     let isListing = true;
-    for await (const state of listAndWatch(store, range, inBackground({ signal }))) {
+    for await (const state of listAndWatch(
+      store,
+      range,
+      inBackground({ signal }),
+      [],
+      isFirst ? layout.roster : range.key,
+    )) {
       if (signal.aborted) return;
+      if (isFirst && isListing) partitions.watchFrom(state.revision, store.clock.now());
       const hasWoken = this.#applyWakeUps(state, isListing);
       const hasChanged = range.rangeEnd !== "" && this.#applyControlKeys(state, isListing);
       isListing = false;

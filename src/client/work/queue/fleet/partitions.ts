@@ -131,9 +131,16 @@ export class Partitions {
     return this.#partitions[index]?.own === true;
   }
 
-  /** Whether the partition's latest wake-up had this revision. */
+  /** Records that wake-ups arrive only after `revision`, so that no earlier scan suffices. */
+  watchFrom(revision: number, now: number): void {
+    this.emptiness.wokenAt = revision;
+    for (const partition of this.#partitions) partition.revision = revision;
+    if (!this.emptiness.seemsEmpty) this.wakeAll(now);
+  }
+
+  /** Whether the partition's latest wake-up had this revision or a later one. */
   wasWokenAt(index: number, revision: number): boolean {
-    return this.#partitions[index]?.revision === revision;
+    return (this.#partitions[index]?.revision ?? 0) >= revision;
   }
 
   /**
