@@ -11,7 +11,7 @@ const OPTIONAL_SEPARATOR = /(?<=[\w$]) (?=[-+*%<>!])|(?<=[-+*%<>]) (?=[\w$])|(?<
 /** Stands in for the `#` of private methods while the minifier runs, because it would shorten their names. */
 const PRIVATE_MARK = "__private__";
 
-/** A bundler plugin that shortens the names of local variables and private fields, and removes optional spaces. */
+/** A bundler plugin that shortens the names of local variables and private fields, and removes optional spaces and the comments that name source files. */
 export function compactChunks() {
   return {
     name: "compact-chunks",
@@ -56,7 +56,7 @@ function withoutOptionalSpaces(code) {
       const before = code.slice(verbatim[index - 1]?.end ?? 0, start);
       return (
         before.replace(OPTIONAL_SPACE, "").replace(OPTIONAL_SEPARATOR, "") +
-        code.slice(start, end).replace(/^\/\/ src\//, "//")
+        code.slice(start, end).replace(/^\/\/ src\/.*/, "")
       );
     })
     .join("");
