@@ -63,6 +63,10 @@ test("invalid limits are rejected", () => {
   const own = setUp().addProcess(1);
   assert.throws(() => own.work("a", {}, { sharedLimit: 8 }), /new SharedLimit/);
   assert.throws(() => own.workBatch("a", { sharedLimit: { concurrency: 8 } }), /new SharedLimit/);
+  const { q } = addClient(new MemoryWorld());
+  const limit = new SharedLimit({ concurrency: 1 });
+  assert.throws(() => q.tasks.define("a", ignore).start(limit), /give an object .*sharedLimit/);
+  assert.throws(() => q.tasks.type("a", { perType: limit }), { code: "INVALID_ARGUMENT" });
 });
 
 test("a full process claims nothing, even after a steady flow of fast tasks from its own client", async () => {

@@ -6,7 +6,7 @@
  *              ▲               └─ no free slot ─▶ wait queue ─┐
  *              └──────────────── granted one slot ◀───────────┘
  */
-import { addedLater, checkOptions, type Rule, required, STRICT } from "../../shared/arguments/check.ts";
+import { addedLater, checkOptions, NOT_OPTIONS, type Rule, required, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 
 /** Options of `new SharedLimit()`. */
@@ -38,6 +38,10 @@ export class SharedLimit {
   readonly concurrency: number;
   readonly #pool: Pool;
   readonly #types = new Set<string>();
+
+  static {
+    Object.defineProperty(this.prototype, NOT_OPTIONS, { value: true });
+  }
 
   /** @throws QuorateError `INVALID_ARGUMENT` */
   constructor(options: SharedLimitOptions) {

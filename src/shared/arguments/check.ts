@@ -46,6 +46,9 @@ export const MISPLACED: unique symbol = Symbol("misplaced options");
 /** Like `MISPLACED`, but only replaces the advice: it does not decide whether the option is rejected or ignored. */
 export const ADVICE: unique symbol = Symbol("advice for near misses");
 
+/** Marks the value of an option that would otherwise pass for the options themselves. */
+export const NOT_OPTIONS: unique symbol = Symbol("not options");
+
 /** Set in a spec that rejects every unknown key. */
 export const STRICT: unique symbol = Symbol("strict options");
 
@@ -232,6 +235,7 @@ function listOptions(spec: AnySpec): string {
 function isOptionsObject(value: unknown): value is Readonly<Record<string, unknown>> {
   if (typeof value !== "object" || value === null) return false;
   if (isPlainObject(value)) return true;
+  if (NOT_OPTIONS in value) return false;
   // A collection, a date, a promise that was not awaited, or a bare AbortSignal would be read as "no options".
   return !(Symbol.iterator in value || "getTime" in value || "then" in value || "throwIfAborted" in value);
 }

@@ -241,7 +241,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   maxLength: is.countLimit,
   codec: addedLater(ignoringFalsy(is.codec)),
   [MISPLACED]: { concurrency: "set it in start() or work(), or use perKey.concurrency or perType.concurrency" },
-  [ADVICE]: { limiter: RATE_ADVICE, ratelimit: RATE_ADVICE },
+  [ADVICE]: { limiter: RATE_ADVICE, ratelimit: RATE_ADVICE, sharedlimit: "set it in start() or work()" },
 };
 
 /** Options of `TaskType.submit`. */
