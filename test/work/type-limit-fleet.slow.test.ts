@@ -31,6 +31,8 @@ for (const perType of [{ concurrency: 3 }, { rate: { limit: 3, windowMs: 1_000 }
       labels,
     );
     await fleet.advance(10_000);
+    // Equal intervals, because random ones can fill the limit again.
+    fleet.fraction = () => 1 / Math.E;
     const { requests } = await fleet.costPerTask(15, 0.5, () => fleet.submit({}, 10));
     assert.ok(requests <= 12, `${requests} requests`);
   });
