@@ -68,6 +68,11 @@ export function threePhaseName(realm: string, client: bigint, number: number): T
   return `${TRANSACTION_PREFIX}3pc-${realm}-${client.toString(36)}-${number.toString(36)}`;
 }
 
+/** Whether `threePhaseName` returned this name for the client. */
+export function isThreePhaseOf(name: string, client: bigint): boolean {
+  return isThreePhase(name) && name.split("-").at(-2) === client.toString(36);
+}
+
 export function isThreePhase(name: string): boolean {
   return THREE_PHASE.test(name);
 }

@@ -1,7 +1,11 @@
 /** Adapts a participant and its branch to the calls that the commit protocol makes for one transaction. */
+import type { Clock } from "../../../environment.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { Branch, Participant, PreparedVote, TransactionName } from "../participant.ts";
+
+/** How long a prepare that is in flight may continue after the transaction has aborted, in ms. */
+const PREPARE_GRACE_MS = 1_000;
 
 export interface ParticipantAdapter {
   /** The participant's name. */
@@ -59,6 +63,19 @@ export function adaptFailedParticipant(participant: Participant<object>): Partic
     commit: () => Promise.resolve(),
     abort: () => Promise.resolve(),
   };
+}
+
+/**
+ * Cancels the votes of an aborted transaction, once they have had time to return. Cancelling a call does not stop a
+ * request that was already sent. The abort could then overtake the prepare and find no branch, and the branch would
+ * keep its locks until recovery finds it.
+ */
+export function cancelVotesAfterGrace(clock: Clock, votes: Iterable<Promise<unknown>>, voting: AbortController): void {
+  const timer = clock.after(PREPARE_GRACE_MS, () => voting.abort());
+  void Promise.allSettled(votes).then(() => {
+    timer.cancel();
+    voting.abort();
+  });
 }
 
 /**

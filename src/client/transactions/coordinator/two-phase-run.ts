@@ -28,7 +28,7 @@ import type {
 } from "../protocol/two-phase/contract.ts";
 import { type TwoPhaseCoordinator, twoPhaseCoordinator } from "../protocol/two-phase/coordinator.ts";
 import type { AbortLog } from "./abort-log.ts";
-import { type ParticipantAdapter, voteFailure } from "./participant-adapter.ts";
+import { cancelVotesAfterGrace, type ParticipantAdapter, voteFailure } from "./participant-adapter.ts";
 import type { RecordedTransaction, RecordedVote, SlotRecord } from "./records.ts";
 import { type SlotLog, SlotTaken } from "./slot-log.ts";
 
@@ -160,9 +160,10 @@ export class TwoPhaseRun {
     const cancelVotes = (): void => this.#voteAbort.abort(signal?.reason);
     if (signal?.aborted === true) cancelVotes();
     else signal?.addEventListener("abort", cancelVotes, { once: true });
-    void this.#decided.promise.then(() => {
+    void this.#decided.promise.then(({ outcome }) => {
       signal?.removeEventListener("abort", cancelVotes);
-      this.#voteAbort.abort();
+      if (outcome === "committed") this.#voteAbort.abort();
+      else cancelVotesAfterGrace(this.#context.clock, this.#voteRequests.values(), this.#voteAbort);
     });
     this.#schedulePublish(PUBLISH_AFTER_MS);
     this.#feed({ type: "begin", participants: [...this.#participants.keys()] });

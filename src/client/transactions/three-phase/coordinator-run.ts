@@ -3,7 +3,7 @@
 import { assert } from "../../../errors.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { Commit, CommitRequest } from "../coordinator/attempt.ts";
-import type { ParticipantAdapter } from "../coordinator/participant-adapter.ts";
+import { cancelVotesAfterGrace, type ParticipantAdapter } from "../coordinator/participant-adapter.ts";
 import type { RecordedVote } from "../coordinator/records.ts";
 import type { CommitResult } from "../coordinator/two-phase-run.ts";
 import { conflict } from "../errors.ts";
@@ -85,7 +85,7 @@ export class CoordinatorRun implements Commit {
     }
     const { outcome, participants } = driver.run;
     if (outcome === "committed") return { outcome, cause: null };
-    this.#voting.abort();
+    cancelVotesAfterGrace(this.#ports.clock, this.#preparing.values(), this.#voting);
     if (outcome === null) return { outcome: "unknown", cause: noMajority(this.#name, participants, driver.failures) };
     const [failure = conflict(`recovery in another process aborted ${this.#name}`)] = driver.failures.values();
     return { outcome, cause: cause ?? failure };

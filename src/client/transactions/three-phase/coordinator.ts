@@ -7,7 +7,7 @@ import type { OutcomeLog } from "../coordinator/outcome-log.ts";
 import { voteFailure } from "../coordinator/participant-adapter.ts";
 import type { RecordedVote } from "../coordinator/records.ts";
 import type { CommitResult } from "../coordinator/two-phase-run.ts";
-import { threePhaseName } from "../names.ts";
+import { isThreePhaseOf, threePhaseName } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 import { CALL_TIMEOUT_MS, type Ports } from "./calls.ts";
 import { CoordinatorRun } from "./coordinator-run.ts";
@@ -40,6 +40,11 @@ export class ThreePhaseCoordinator {
       admit: (participant) => ctx.race(recordsOf(participant).ready(ctx.callOptions())),
       commit: (ballot) => this.#commit(name, ballot),
     };
+  }
+
+  /** Whether this client began the transaction. */
+  owns(name: TransactionName): boolean {
+    return this.#id !== null && isThreePhaseOf(name, this.#id);
   }
 
   /** Resolves when the running commits have ended and deleted their records. */

@@ -17,6 +17,8 @@ export interface RecoveryContext extends Ports {
   isForeign?(participant: string, name: TransactionName, call: CallOptions): Promise<boolean>;
   /** Whether this process is still coordinating the transaction. */
   isInFlight?(name: TransactionName): boolean;
+  /** Whether this process began the transaction. */
+  isOwn?(name: TransactionName): boolean;
   /** Called for each branch that recovery finishes. */
   ended?(name: TransactionName, outcome: Outcome): void;
 }

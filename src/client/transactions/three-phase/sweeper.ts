@@ -74,6 +74,9 @@ export class Sweeper {
       const since = this.#firstSeen.get(name) ?? seen.get(name) ?? clock.now();
       seen.set(name, since);
       if (clock.now() >= since + schedule.takeoverMs) return true;
+      // This process has stopped coordinating the transaction, so there is no coordinator to wait for. One sighting is
+      // not enough, because the branch may have finished since it was listed.
+      if (this.#firstSeen.has(name) && this.#context.isOwn?.(name) === true) return true;
       nextDueAt = Math.min(nextDueAt, since + schedule.takeoverMs);
       return false;
     };
