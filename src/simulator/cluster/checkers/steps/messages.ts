@@ -15,13 +15,14 @@ export const messages: StepsChecker = {
       for (const [label, reached] of runs.flatMap((run) => [...run.reached])) {
         firstReached.set(label, Math.min(reached.order, firstReached.get(label) ?? reached.order));
       }
-      for (const run of runs) yield* checkRun(run, workflow, firstReached);
+      for (const run of runs) yield* checkRun(run, runs, workflow, firstReached);
     }
   },
 };
 
 function* checkRun(
   run: HandlerRun,
+  runs: readonly HandlerRun[],
   { messages: sent, retries }: Workflow,
   firstReached: ReadonlyMap<number, number>,
 ): Iterable<string> {
@@ -41,7 +42,7 @@ function* checkRun(
       yield `${subject} received message ${seen.message}, which was rejected or not sent to it`;
     } else if (!unreceived.delete(message)) {
       yield `${subject} received message ${seen.message} a second time`;
-    } else {
+    } else if (!runsBeforeRetry(run, runs, retries).some((earlier) => hasReceived(earlier, label, message))) {
       const earlier = [...unreceived].find(
         (other) =>
           other.name === seen.name &&
@@ -52,6 +53,20 @@ function* checkRun(
         yield `${subject} received message ${seen.message} before the earlier ${earlier.number}`;
     }
   }
+}
+
+/** After `retry({ from })`, a receive takes its own message again, even if its branch now gets there before another. */
+function runsBeforeRetry(run: HandlerRun, runs: readonly HandlerRun[], retries: Workflow["retries"]): HandlerRun[] {
+  const retried = [...retries].filter(({ hasFrom, invoked }) => hasFrom && invoked.order < run.began.order);
+  return runs.filter(({ index, began }) => {
+    return index < run.index && retried.some(({ returned }) => returned === null || began.order < returned.order);
+  });
+}
+
+function hasReceived({ observations }: HandlerRun, receive: number, { number }: FlowMessage): boolean {
+  return observations.some(
+    ({ label, seen }) => label === receive && seen.kind === "message" && seen.message === number,
+  );
 }
 
 /** `retry({ from })` keeps the older messages for their own receives, so an earlier receive can only take a newer one. */
