@@ -12,6 +12,7 @@ import { freePort } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";
 import { LIMIT } from "../conformance/steps.ts";
 import { longQueues } from "./long-queues.ts";
+import { lostResponses } from "./lost-responses.ts";
 import { LONG_TIMEOUTS, ZOOKEEPER, ZooKeeperServer } from "./server.ts";
 
 const { ACL, Id, Permission, CreateMode } = zookeeper;
@@ -43,6 +44,8 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
   });
 
   describe("long queues", { concurrency: true }, () => longQueues(() => ({ server, admin })));
+
+  describe("lost responses", () => lostResponses(() => ({ server, admin })));
 
   test("invalid URLs are rejected", async () => {
     const problems = {

@@ -110,6 +110,8 @@ export function longQueues(context: () => { server: ZooKeeperServer; admin: zook
       for (const child of await eventually("all waiters have joined", listAll, { withinMs: 15_000 })) {
         replace.remove(`${path}/${child}`);
       }
+      // The client must have the responses too: a waiter that never learns of its znode joins the new queue.
+      await q.counter("unused").get(LIMIT);
       replace.remove(path).create(path).create(`${path}/x-__WRIT__0000000000`);
       if (isDisconnected) proxy.killSilently();
       await promisify(replace.commit.bind(replace))();

@@ -34,7 +34,7 @@ export interface ContenderSettings {
 
 export class Contender {
   protected readonly settings: ContenderSettings;
-  protected readonly prefix: string;
+  protected prefix: string;
   #node: { readonly path: string; readonly stat: Stat } | null = null;
   #mayExist = false;
   #removing = false;
@@ -53,6 +53,12 @@ export class Contender {
     return this.#node !== null;
   }
 
+  /** The znode's creation zxid. Unlike sequence numbers, these keep increasing when the parent is recreated. */
+  protected get zxid(): bigint {
+    assert(this.#node !== null, "a contender without a znode has no zxid");
+    return this.#node.stat.czxid.readBigInt64BE();
+  }
+
   is(child: string): boolean {
     return child.startsWith(this.prefix);
   }
@@ -62,8 +68,13 @@ export class Contender {
    * @param alongside sends a request in the same round trip as each attempt to create the znode
    */
   async create(connection: Connection, alongside?: () => Promise<unknown>): Promise<string> {
-    const { dialect, parent, role, request } = this.settings;
-    if (this.#mayExist && this.#node === null) await this.#find(connection);
+    const { dialect, parent, role, request, limit } = this.settings;
+    if (this.#mayExist && this.#node === null) {
+      await this.#find(connection);
+      // The lost znode may have been listed, and deleted with its parent. If the next one got the same name and
+      // sequence number, that listing would seem to describe the new queue.
+      if (this.#node === null) this.prefix = newNodeName(dialect, role, limit ?? 0);
+    }
     const mode = role === "permit" && dialect === "kazoo" ? CreateMode.ephemeral : CreateMode.ephemeralSequential;
     while (this.#node === null) {
       const create = connection.protocol.create(`${parent}/${this.prefix}`, mode, this.#encode(request.value));
@@ -83,7 +94,7 @@ export class Contender {
    */
   grant(): Grant {
     assert(this.#node !== null, "a contender without a znode was granted");
-    const { path, stat } = this.#node;
+    const { path } = this.#node;
     const { session, request } = this.settings;
     this.#watchTimer = nodeClock.after(EVICTION_WATCH_DELAY_MS, () => {
       session
@@ -92,7 +103,7 @@ export class Contender {
           if (!this.#removing && !session.ended) request.lost(error);
         });
     });
-    return { fence: stat.czxid.readBigInt64BE(), lease: session.lease };
+    return { fence: this.zxid, lease: session.lease };
   }
 
   /** Writes `value` to the znode. Returns false if the znode does not exist. */

@@ -14,6 +14,12 @@ import { type Watch, watchNode } from "./znodes.ts";
 /** Up to this many znodes, a listing costs about as much as any other request. */
 export const SHORT_LIST = 16;
 
+/** One of the session's znodes. */
+export interface OwnEntry extends Entry {
+  /** The creation zxid. */
+  readonly zxid: bigint;
+}
+
 const queues = new WeakMap<Session, Map<string, WaitQueue>>();
 
 export class WaitQueue {
@@ -21,7 +27,7 @@ export class WaitQueue {
   readonly #roles: readonly Role[];
   readonly #forget: () => void;
   /** The session's own znodes, oldest first. */
-  readonly #own: Entry[] = [];
+  readonly #own: OwnEntry[] = [];
   readonly #lookups = new Map<string, Promise<unknown>>();
   readonly #removals = new Map<string, Promise<unknown>>();
   /** The last listing, oldest first, without the znodes that are known to be deleted. */
@@ -71,7 +77,9 @@ export class WaitQueue {
     return Math.max(this.#listed.size, this.#users);
   }
 
-  add(own: Entry): void {
+  /** Registers a znode, unless it has been deleted with an earlier parent while its contender was retrying. */
+  add(own: OwnEntry): void {
+    if (this.#predatesParent(own)) return;
     this.#own.push(own);
     if (own.sequence === this.#coveredThrough + 1) this.#coveredThrough++;
   }
@@ -95,7 +103,7 @@ export class WaitQueue {
   }
 
   /** Whether one of the session's znodes is known to have been deleted. */
-  isDropped(own: Entry): boolean {
+  isDropped(own: OwnEntry): boolean {
     return !this.#own.includes(own);
   }
 
@@ -103,9 +111,14 @@ export class WaitQueue {
     return this.#listed.has(name);
   }
 
-  /** Returns the session's closest znode that `own` must wait for. */
-  ownBlocker(own: Entry): Entry | undefined {
-    return this.#own.findLast((entry) => entry.sequence < own.sequence && conflicts(entry, own));
+  /**
+   * Returns the session's closest znode that `own` must wait for. A newer znode with a lower sequence number belongs to
+   * a recreated parent.
+   */
+  ownBlocker(own: OwnEntry): Entry | undefined {
+    return this.#own.findLast(
+      (entry) => entry.sequence < own.sequence && entry.zxid < own.zxid && conflicts(entry, own),
+    );
   }
 
   /** Returns the listed znodes that `own` must wait for, oldest first. They may have been deleted since. */
@@ -164,10 +177,17 @@ export class WaitQueue {
       for (const own of createdBefore) if (!this.isListed(own)) this.drop(own.name);
       this.#coveredThrough = entries.at(-1)?.sequence ?? -1;
       this.#parentZxid = response?.stat.czxid ?? null;
+      // A znode may also have been registered while the request was in flight.
+      for (const own of this.#own.filter((entry) => this.#predatesParent(entry))) this.drop(own.name);
     });
     this.#nextListing = { connection, done };
     this.#lastListing = done.catch(() => undefined);
     return done;
+  }
+
+  /** Whether a znode is older than the parent in the last listing, which proves that it has been deleted. */
+  #predatesParent(own: OwnEntry): boolean {
+    return this.#parentZxid !== null && own.zxid < this.#parentZxid.readBigInt64BE();
   }
 
   async #lookUp(connection: Connection, path: string): Promise<boolean> {

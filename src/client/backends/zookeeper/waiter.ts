@@ -5,7 +5,7 @@ import { evicted } from "../../coordination/errors.ts";
 import type { Connection } from "./connection.ts";
 import { Contender } from "./contender.ts";
 import { type Entry, storedLimit } from "./layout.ts";
-import { SHORT_LIST, WaitQueue } from "./wait-queue.ts";
+import { type OwnEntry, SHORT_LIST, WaitQueue } from "./wait-queue.ts";
 import type { Watch } from "./znodes.ts";
 
 const LAST_SEQUENCE = 2 ** 31 - 1;
@@ -14,7 +14,7 @@ export class Waiter extends Contender {
   /** The znode that this one waited for last, if it belongs to the same session. */
   ownBlocker: Entry | undefined;
   #queue: WaitQueue | null = null;
-  #entry: Entry | null = null;
+  #entry: OwnEntry | null = null;
   #waitedForOthers = false;
 
   /** Joins the queue, and returns whether no conflicting znode is ahead. If one is, `watch` fires on its deletion. */
@@ -60,7 +60,7 @@ export class Waiter extends Contender {
     this.#queue = null;
   }
 
-  async #join(connection: Connection, queue: WaitQueue, withListing: boolean): Promise<Entry> {
+  async #join(connection: Connection, queue: WaitQueue, withListing: boolean): Promise<OwnEntry> {
     const { parent, role, limit } = this.settings;
     const name = await this.create(connection, withListing ? () => queue.list(connection) : undefined);
     const sequence = Number(name.slice(this.prefix.length));
@@ -70,7 +70,7 @@ export class Waiter extends Contender {
       const message = `znode ${JSON.stringify(parent)} has used up its sequence numbers: delete it when it has no children`;
       throw new QuorateError("RESOURCE_EXHAUSTED", GrpcStatus.resourceExhausted, message);
     }
-    this.#entry = { name, role, sequence, limit: storedLimit(limit ?? 0) };
+    this.#entry = { name, role, sequence, limit: storedLimit(limit ?? 0), zxid: this.zxid };
     queue.add(this.#entry);
     return this.#entry;
   }
