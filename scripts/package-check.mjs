@@ -176,6 +176,7 @@ for (const [version, path] of [
 
   test(`Node ${version}: tasks run over HTTP`, () => assert.equal(app.run(path, ["http-api.mjs"]), "done"));
   test(`Node ${version}: payloads are encrypted`, () => assert.equal(app.run(path, ["encryption.mjs"]), "done"));
+  test(`Node ${version}: replicas merge`, () => assert.equal(app.run(path, ["replica.mjs"]), "done"));
   test(`Node ${version}: the CLI works`, () => checkCli(app, path));
 }
 

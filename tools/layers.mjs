@@ -15,6 +15,7 @@ export const MODULES = {
   isolated: { layer: 9 },
   http: { layer: 9 },
   encryption: { layer: 9 },
+  replica: { layer: 9 },
   "simulator/cluster": { layer: 9 },
   "client/backends": { layer: 9 },
   "client/api": { layer: 8 },

@@ -39,6 +39,7 @@ export const SUBJECTS = {
   overload: ["backends", "connection", "drivers", "session", "transactions"].map((name) => `src/client/${name}`),
   platforms: ["scripts/package", "src/shared/node"],
   release: [...REPLICATION, "scripts/released-tests", "src/client/work"],
+  replica: ["src/replica"],
   replay: ["src/client/work/tasks"],
   sagas: ["src/client/transactions"],
   simulation: [

@@ -16,7 +16,7 @@ const VARIABLE_KINDS: Readonly<Record<string, readonly string[]>> = {
 const NOT_PREFIXES = ["application", "call", "candidate", "cluster", "in-doubt", "log", "quorate", "records", "relay"];
 
 /** Other backends have their own layouts. PostgreSQL stores the same keys as Quorate and etcd. */
-const sources = globSync("src/client/**/*.ts", { cwd: root })
+const sources = globSync(["src/client/**/*.ts", "src/replica/replica.ts"], { cwd: root })
   .filter((file) => !/\.test\.ts$|\/testing\/|\/backends\/(?!postgres\/)/.test(file))
   .map((file) => ({ file, code: read(file).replace(/^ *(\/\*|\*|\/\/).*|from ".*"/gm, "") }));
 

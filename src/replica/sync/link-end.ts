@@ -1,0 +1,83 @@
+/** One of a link's two stores, for the time between two failures. It limits each request, and names the store in errors. */
+import type { CallOptions } from "../../client/connection/store.ts";
+import { messageOf } from "../../client/context/error-message.ts";
+import { OperationContext } from "../../client/context/operation-context.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
+import type { ByteString } from "../../shared/wire/kv.ts";
+import type { Site } from "../site.ts";
+
+/** A wait of this length is reported, but continues. */
+export const STALL_MS = 10_000;
+/** Forgetting an echo only costs a read. */
+const MAX_ECHOES = 10_000;
+
+/** What both ends share. */
+export interface LinkRun {
+  /** Ends with the first failure. */
+  readonly ctx: OperationContext;
+  readonly timeoutMs: number;
+  /** Reports a wait that has lasted `STALL_MS`. */
+  onStall(error: QuorateError): void;
+  /** Reports records that are left out, while the others continue. */
+  onSkipped(error: QuorateError, records: number): void;
+}
+
+/** Returns the error with a prefix in its message, and with its code if it has one. */
+export function inContext(prefix: string, error: unknown): QuorateError {
+  const { code, status, retryable } =
+    error instanceof QuorateError
+      ? error
+      : ({ code: "UNAVAILABLE", status: GrpcStatus.unavailable, retryable: true } as const);
+  return new QuorateError(code, status, `${prefix}: ${messageOf(error)}`, { cause: error, retryable });
+}
+
+export function stalled(problem: string): QuorateError {
+  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, problem, { retryable: true });
+}
+
+export class LinkEnd {
+  readonly site: Site;
+  readonly run: LinkRun;
+  readonly name: "the local store" | "the remote store";
+  /** The revision of the link's last write here. */
+  writtenAt = 0;
+  /** Versions that the link has copied here unchanged. The watch need not send them back. */
+  readonly #echoes = new Set<ByteString>();
+
+  constructor(site: Site, run: LinkRun, name: LinkEnd["name"]) {
+    this.site = site;
+    this.run = run;
+    this.name = name;
+  }
+
+  async request<T>(send: (options: CallOptions, ctx: OperationContext) => Promise<T>): Promise<T> {
+    const { store } = this.site.kv;
+    const { clock } = store;
+    using ctx = new OperationContext(clock, { timeoutMs: this.run.timeoutMs }, this.run.ctx);
+    const timer = clock.after(STALL_MS, () => {
+      const { state } = store;
+      const cause = "error" in state && state.error !== null ? ` (${state.error.message})` : "";
+      this.run.onStall(stalled(`${this.name} has not responded for ${STALL_MS / 1_000} s${cause}`));
+    });
+    try {
+      return await ctx.race(send(ctx.callOptions(), ctx));
+    } catch (error) {
+      throw inContext(this.name, error);
+    } finally {
+      timer.cancel();
+    }
+  }
+
+  skipUnreadable(key: ByteString): void {
+    this.run.onSkipped(inContext(this.name, this.site.unreadable(key)), 1);
+  }
+
+  expectEcho(key: ByteString): void {
+    if (this.#echoes.size >= MAX_ECHOES) this.#echoes.clear();
+    this.#echoes.add(key);
+  }
+
+  isEcho(key: ByteString): boolean {
+    return this.#echoes.delete(key);
+  }
+}

@@ -1,0 +1,270 @@
+/**
+ * Keeps a replica equal in two stores. A link stores no progress, because a checkpoint would hide what a restore has lost.
+ * Each run watches both stores, compares all records, and then follows the watches. Any failure starts a new run.
+ */
+import { Backoff } from "../../client/connection/backoff.ts";
+import type { CallOptions } from "../../client/connection/store.ts";
+import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
+import type { Clock } from "../../environment.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { checkOptions, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { timerDuration } from "../../shared/arguments/times.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
+import { outsideTrace } from "../../shared/tracing/context.ts";
+import type { Site } from "../site.ts";
+import { compare } from "./compare.ts";
+import { Feed } from "./feed.ts";
+import { inContext, LinkEnd, type LinkRun, STALL_MS, stalled } from "./link-end.ts";
+import { LinkStatus } from "./link-status.ts";
+import type { Remote } from "./remote.ts";
+
+/** Options for `replica.sync()`. */
+export interface SyncOptions {
+  /** Closes the link. */
+  readonly signal?: AbortSignal;
+  /** The time limit of each request in ms. Raise it for a link below about 20 kB/s. Default: 60 s. */
+  readonly requestTimeoutMs?: number;
+}
+
+const SYNC: Spec<SyncOptions> = { ...is.SIGNAL, requestTimeoutMs: timerDuration };
+
+const validListener: Rule = rule("a function", (value) => typeof value === "function");
+
+const CHECK_MS = 5_000;
+/** Finds what the watches and the token cannot show, such as a record that another program has deleted. */
+const COMPARE_MS = 3_600_000;
+const FIRST_RETRY_MS = 250;
+const MAX_RETRY_MS = 5_000;
+/** The first delay before skipped records are tried again. It grows, because each try compares all records. */
+const FIRST_SKIPPED_RETRY_MS = 20_000;
+const MAX_LAG_MS = 60_000;
+const MAX_RECORDS = 100_000;
+/** These need an operator, so `caughtUp()` does not wait for their end. */
+const SETUP_ERRORS = [
+  "AUTH_FAILED",
+  "CLOSED",
+  "CONFIG",
+  "INVALID_ARGUMENT",
+  "PERMISSION_DENIED",
+  "UNAUTHENTICATED",
+  "USER_EMPTY",
+] as const;
+
+/** The records that have been left out since the last comparison began. */
+interface Skipped {
+  readonly first: QuorateError;
+  readonly records: number;
+}
+
+/** A running `replica.sync()`. It keeps the process alive until it is closed, or until the local client is. */
+export class ReplicaLink implements AsyncDisposable {
+  readonly #local: Site;
+  readonly #remote: Remote;
+  readonly #description: string;
+  readonly #timeoutMs: number;
+  readonly #clock: Clock;
+  readonly #ctx: OperationContext;
+  readonly #status: LinkStatus;
+  readonly #retries: Backoff;
+  readonly #ended: Promise<void>;
+  /** The calls of `caughtUp()`. */
+  readonly #waiters = new Set<PromiseWithResolvers<void>>();
+  /** Resolved by a new call of `caughtUp()`, which ends the link's pause. */
+  #asked = Promise.withResolvers<void>();
+
+  /** @internal Use `replica.sync()`. */
+  constructor(local: Site, remote: Remote, owner: string, options: SyncOptions | undefined) {
+    const { requestTimeoutMs = 60_000, ...lifetime } = checkOptions("replica.sync", options, SYNC);
+    const { clock, random } = local.kv.store;
+    this.#local = local;
+    this.#remote = remote;
+    this.#description = `the link of ${owner}`;
+    this.#timeoutMs = requestTimeoutMs;
+    this.#clock = clock;
+    this.#ctx = new OperationContext(clock, lifetime);
+    this.#status = new LinkStatus(clock, this.#description);
+    this.#retries = new Backoff(random, FIRST_RETRY_MS, MAX_RETRY_MS);
+    this.#ended = outsideTrace(() => this.#keepRunning());
+    this.#ended.catch(() => undefined);
+  }
+
+  /**
+   * Both stores have every write that either had acknowledged before this Unix time in ms. It advances about every 5 s
+   * while the link works, and is null until the link first catches up.
+   */
+  get lastSyncedAt(): number | null {
+    return this.#status.lastSyncedAt;
+  }
+
+  /** The latest failure since the link last caught up, or null. */
+  get error(): QuorateError | null {
+    return this.#status.error;
+  }
+
+  /** Calls `listener` with each failure. The link retries by itself. Returns a function that removes the listener. */
+  onError(listener: (error: QuorateError) => void): () => void {
+    const { listeners } = this.#status;
+    listeners.add(validListener(listener, "link.onError", "listener"));
+    return () => void listeners.delete(listener);
+  }
+
+  /**
+   * Resolves once both stores have every write that either acknowledged before this call. It waits through an outage.
+   * @throws QuorateError `TIMEOUT`; `CLOSED`; the error of a record that cannot be copied, once the others have been; an
+   * error of the setup, such as `AUTH_FAILED`
+   */
+  async caughtUp(options?: CallOptions): Promise<void> {
+    options = checkOptions("link.caughtUp", options, is.CALL);
+    using ctx = new OperationContext(
+      this.#clock,
+      { ...options, label: `caughtUp() on ${this.#description}` },
+      this.#ctx,
+    );
+    const waiter = Promise.withResolvers<void>();
+    this.#waiters.add(waiter);
+    this.#asked.resolve();
+    try {
+      await ctx.race(waiter.promise);
+    } catch (error) {
+      const { error: cause } = this;
+      if (cause === null || error !== ctx.reason || !hasCode(error, "TIMEOUT")) throw error;
+      const message = `${(error as Error).message} (last error: ${cause.message})`;
+      throw new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, message, { cause, retryable: true });
+    } finally {
+      this.#waiters.delete(waiter);
+    }
+  }
+
+  /** Stops copying at once. Writes that have not been copied stay in their store, and the next link copies them. */
+  close(): Promise<void> {
+    this.#ctx.cancel(this.#closed());
+    return this.#ended;
+  }
+
+  [Symbol.asyncDispose](): Promise<void> {
+    return this.close();
+  }
+
+  async #keepRunning(): Promise<void> {
+    let remote: Site | null = null;
+    while (!this.#isOver) {
+      const { lastSyncedAt } = this;
+      this.#asked = Promise.withResolvers();
+      using ctx = new OperationContext(this.#clock, {}, this.#ctx);
+      try {
+        remote ??= await this.#connect(ctx);
+        await this.#run(remote, ctx);
+      } catch (error) {
+        ctx.cancel(this.#closed());
+        if (this.#isOver) break;
+        this.#failed(error, this.lastSyncedAt !== lastSyncedAt);
+        if (!hasCode(error, "COMPACTED")) remote = null;
+        await this.#pause(this.#retries.next(), this.#ctx).catch(() => undefined);
+      }
+    }
+    this.#ctx.cancel(this.#closed());
+    this.#ctx.release();
+    await this.#remote.close();
+  }
+
+  get #isOver(): boolean {
+    return this.#ctx.isDone || this.#local.kv.store.state.is === "closed";
+  }
+
+  /** If the run had caught up, a new one usually repairs the failure. A compaction or a restore is then routine. */
+  #failed(error: unknown, hadCaughtUp: boolean): void {
+    if (hadCaughtUp && hasCode(error, "COMPACTED")) return;
+    const needsOperator = !hadCaughtUp && hasCode(error, ...SETUP_ERRORS);
+    const reported = this.#status.failed(error, needsOperator);
+    if (needsOperator) for (const { reject } of this.#waiters) reject(reported);
+  }
+
+  async #connect(ctx: OperationContext): Promise<Site> {
+    try {
+      return await this.#reportAfter(STALL_MS, "has been connecting", ctx.raceKeepingAlive(this.#remote.connect()));
+    } catch (error) {
+      throw inContext("cannot connect", error);
+    }
+  }
+
+  async #run(remoteSite: Site, ctx: OperationContext): Promise<never> {
+    const state: { skipped: Skipped | null } = { skipped: null };
+    const run: LinkRun = {
+      ctx,
+      timeoutMs: this.#timeoutMs,
+      onStall: (error) => void this.#status.failed(error, true),
+      onSkipped(error, records) {
+        state.skipped = { first: state.skipped?.first ?? error, records: (state.skipped?.records ?? 0) + records };
+      },
+    };
+    const local = new LinkEnd(this.#local, run, "the local store");
+    const remote = new LinkEnd(remoteSite, run, "the remote store");
+    const feeds = await Promise.all([Feed.open(local, remote), Feed.open(remote, local)]);
+    const checks = async (): Promise<never> => {
+      const retries = new Backoff(this.#local.kv.store.random, FIRST_SKIPPED_RETRY_MS, COMPARE_MS);
+      for (let [compareAt, hasReported] = [this.#clock.now(), false]; ; await this.#pause(CHECK_MS, ctx)) {
+        const waiters = Array.from(this.#waiters);
+        this.#asked = Promise.withResolvers();
+        if (this.#clock.now() >= compareAt || (state.skipped !== null && waiters.length > 0)) {
+          [state.skipped, hasReported] = [null, false];
+          this.#checkSize(await compare(local, remote));
+          compareAt = this.#clock.now() + COMPARE_MS;
+        }
+        const time = this.#clock.wallClock();
+        await this.#reportAfter(
+          MAX_LAG_MS,
+          "has been behind the writes",
+          Promise.all(feeds.map((feed) => feed.flush())),
+        );
+        this.#retries.reset();
+        if (state.skipped === null) {
+          retries.reset();
+          this.#status.caughtUp(time);
+          for (const { resolve } of waiters) resolve();
+        } else if (!hasReported) {
+          hasReported = true;
+          compareAt = this.#clock.now() + retries.next();
+          const error = this.#status.failed(summaryOf(state.skipped), true);
+          for (const { reject } of waiters) reject(error);
+        }
+      }
+    };
+    return await Promise.race([...feeds.map((feed) => feed.run()), checks()]);
+  }
+
+  async #reportAfter<T>(ms: number, problem: string, work: Promise<T>): Promise<T> {
+    const timer = this.#clock.after(ms, () => this.#status.failed(stalled(`it ${problem} for ${ms / 1_000} s`), true));
+    return await work.finally(() => timer.cancel());
+  }
+
+  /** Ends early if `caughtUp()` is called. */
+  async #pause(ms: number, ctx: OperationContext): Promise<void> {
+    const timer = this.#clock.after(ms, this.#asked.resolve, true);
+    await ctx.race(this.#asked.promise).finally(() => timer.cancel());
+  }
+
+  #checkSize(records: number): void {
+    if (records <= MAX_RECORDS) return;
+    logOf(this.#clock).warnOnce(
+      `${this.#description} compares ${records} records on each connection and every hour, and is meant for ${MAX_RECORDS}: put new data in another replica`,
+      "QUORATE_REPLICA_SIZE",
+      this.#description,
+    );
+  }
+
+  #closed(): QuorateError {
+    return new QuorateError(
+      "CLOSED",
+      GrpcStatus.cancelled,
+      `${this.#description} is closed: start another with sync()`,
+    );
+  }
+}
+
+function summaryOf({ first, records }: Skipped): QuorateError {
+  return inContext(
+    records === 1 ? "one record is not copied" : "several records are not copied, of which the first",
+    first,
+  );
+}
