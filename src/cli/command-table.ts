@@ -56,15 +56,23 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
     ],
     ["counter", "read and update distributed counters", async () => (await import("./commands/counter.ts")).addCounter],
   ],
-  "Queues and tasks:": [
+  "Queues, tasks and workflows:": [
     ["queue", "send and receive durable messages", async () => (await import("./commands/queue.ts")).addQueue],
-    ["task", "submit, inspect and cancel background tasks", async () => (await import("./commands/task.ts")).addTask],
+    [
+      "task",
+      "submit, inspect and manage background tasks and workflows",
+      async () => (await import("./commands/task.ts")).addTask,
+    ],
     [
       "schedule",
       "manage cron and interval schedules for tasks",
       async () => (await import("./commands/schedule.ts")).addSchedule,
     ],
-    ["worker", "process tasks with handlers from a file", async () => (await import("./commands/worker.ts")).addWorker],
+    [
+      "worker",
+      "run tasks and workflows with handlers from a file",
+      async () => (await import("./commands/worker.ts")).addWorker,
+    ],
     [
       "workers",
       "list running task workers and queue consumers",

@@ -61,6 +61,17 @@ describe("help", () => {
     assert.equal(options("serve"), 0);
   });
 
+  test("leads a user who looks for workflows to task and worker", async () => {
+    const root = capturingTerminal();
+    await run(["--help"], root);
+    for (const subcommand of ["task", "worker"]) {
+      assert.match(root.stdout(), new RegExp(`\n  ${subcommand} .*workflows`));
+      const terminal = capturingTerminal();
+      await run([subcommand, "--help"], terminal);
+      assert.match(terminal.stdout(), /^Usage: .*\n\n.*workflows/);
+    }
+  });
+
   test("is printed with exit code 2 if no subcommand is given", async () => {
     const terminal = capturingTerminal();
     assert.equal(await run([], terminal), 2);

@@ -19,7 +19,7 @@ export async function createProgram(
 ): Promise<Command> {
   const program = new Command("quorate")
     .description(
-      "Distributed locks, leader election, queues and service discovery on a replicated key-value store that speaks the etcd v3 protocol.",
+      "Distributed locks, leader election, queues, background tasks, durable workflows and service discovery on a replicated key-value store that speaks the etcd v3 protocol.",
     )
     .version(QUORATE_VERSION, "--version", "print the version")
     .usage("<command> [options]")

@@ -28,7 +28,7 @@ interface RewindFlags
 const MAX_LISTED = 20;
 
 export function addRewind(task: Command, terminal: Terminal): void {
-  const command = addTargets(task.command("rewind").summary("take tasks back to a step"));
+  const command = addTargets(task.command("rewind").summary("take workflows back to a step"));
   addStepChoice(command.requiredOption("--from <step>", "name of the first step to repeat (required)", nonEmpty))
     .addOption(
       new Option("--messages <choice>", "keep messages such as approvals, or wait for new ones (required)")
@@ -113,7 +113,7 @@ async function rewind(handle: TaskHandle<unknown>, options: TaskRewindOptions): 
 }
 
 export function addWake(task: Command, terminal: Terminal): void {
-  const command = addTargets(task.command("wake").summary("replay suspended tasks now"));
+  const command = addTargets(task.command("wake").summary("replay suspended workflows now"));
   addFilter(command, ["waiting"]);
   setHelp(
     command,

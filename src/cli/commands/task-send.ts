@@ -17,7 +17,7 @@ const VALUE: OptionalInput = {
 export function addSend(task: Command, terminal: Terminal): void {
   const command = task
     .command("send")
-    .summary("send a message to a task")
+    .summary("send a message to a workflow")
     .argument("<type>", "task type")
     .argument("<id>", "task ID")
     .argument("<name>", "message name, as in the handler's receive(name)")

@@ -38,7 +38,7 @@ export function addStepChoice(command: Command, occurrenceDefault = "the only on
 }
 
 export function addStep(task: Command, terminal: Terminal): void {
-  const command = addTargets(task.command("step").summary("print the whole result of a step"));
+  const command = addTargets(task.command("step").summary("print the whole result of a workflow's step"));
   addStepChoice(command).option(
     "--encryption-keys-file <file>",
     "JSON array of { id, secret }, to decrypt results (default: the JSON in QUORATE_ENCRYPTION_KEYS)",

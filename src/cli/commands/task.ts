@@ -44,10 +44,16 @@ import {
 
 export function addTask(program: Command, terminal: Terminal): void {
   const task = program.command("task");
-  setHelp(task, "Submit, inspect and manage background tasks. Run `quorate worker` to process them.", [
-    "quorate task submit resize '\"a.png\"' --wait",
-    "quorate task list",
-  ]);
+  setHelp(
+    task,
+    "Submit, inspect and manage background tasks and workflows. A workflow is a task whose handler has durable steps, so every subcommand applies to it. Run `quorate worker` to process them.",
+    [
+      "quorate task submit resize '\"a.png\"' --wait",
+      "quorate task list",
+      "quorate task status order 17 --details",
+      "quorate task send order 17 approval true",
+    ],
+  );
   addSubmit(task, terminal);
   addStatus(task, terminal);
   addResult(task, terminal);
@@ -83,7 +89,7 @@ interface SubmitFlags {
 function addSubmit(task: Command, terminal: Terminal): void {
   const command = task
     .command("submit")
-    .summary("submit a task")
+    .summary("submit a task, or start a workflow")
     .argument("<type>", "task type")
     .argument("[input]", "JSON for the handler; - waits for standard input (default: piped input, or null)")
     .option("--id <id>", "task ID; submitting the same ID again creates no new task (default: generated)")

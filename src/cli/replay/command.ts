@@ -15,7 +15,7 @@ export function addExportAndReplay(task: Command, terminal: Terminal): void {
 function addExport(task: Command, terminal: Terminal): void {
   const command = task
     .command("export")
-    .summary("print a task's history, for a replay")
+    .summary("print a workflow's history, for a replay")
     .argument("<type>", "task type")
     .argument("<id>", "task ID");
   setHelp(
@@ -35,7 +35,7 @@ function addExport(task: Command, terminal: Terminal): void {
 function addReplay(task: Command, terminal: Terminal): void {
   const command = task
     .command("replay")
-    .summary("check new handlers against unfinished tasks")
+    .summary("check new handlers against unfinished workflows")
     .argument("<file>", "module of handlers, as for quorate worker")
     .argument("[histories...]", "files from task export (default: the cluster's unfinished tasks)")
     .option("--type <type>", "check only this task type")
