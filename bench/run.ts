@@ -16,6 +16,7 @@ const programs = [
   "simulation",
   "postgres",
   "steps",
+  "replica",
   "metrics",
   "isolated",
   "embedded",
