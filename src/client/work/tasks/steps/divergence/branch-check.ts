@@ -1,10 +1,12 @@
 /**
  * Keeps each stored step with its own call after `retry()`.
  *
- * Repeated names are matched by the order of their calls. A retry runs a failed step again but keeps the steps that started
- * after it, so that order can change. Each step stores which result led to its call (`after`), and that chain identifies its
- * branch. This check only refuses a match, and never chooses another: a join, a race or a limiter can also move a call to
- * another chain.
+ * Repeated names are matched by the order of their calls. A retry runs a failed step again but keeps the steps that
+ * started after it, so that order can change. Those kept steps are called "detached".
+ *
+ * Each step stores which result led to its call (`after`). Following these links back gives a chain of steps, which
+ * identifies the step's branch. This check only refuses a match, and never chooses another: `Promise.all`, a race or a
+ * limiter can also move a call to another chain.
  */
 import type { QuorateError } from "../../../../../errors.ts";
 import { invalidArgument } from "../../../../../shared/arguments/check.ts";
@@ -25,7 +27,10 @@ interface Node {
   hasNewFailure: boolean;
 }
 
-/** A stored step that a call has taken while its own branch could still come for it. */
+/**
+ * A stored step that was matched with a call outside its original branch. The match proves wrong if that branch, which
+ * continues from the step `owner`, later calls the same name.
+ */
 interface Borrowed {
   readonly step: Step;
   readonly owner: ByteString;
@@ -34,7 +39,7 @@ interface Borrowed {
 export class BranchCheck {
   readonly #triggers: ReadonlyMap<Step, Step>;
   readonly #retriedAt: number;
-  /** The latest result that has led to a step which is not detached. */
+  /** The position in the history of the latest result that has led to a step which is not detached. */
   readonly #lastTrigger: number;
   /** The position of the first result that a later step could undo. */
   readonly #firstSuccess: number;
@@ -60,7 +65,10 @@ export class BranchCheck {
     for (const step of detached) if (step.occurrence > 1) this.#repeatedNames.add(nameOf(step));
   }
 
-  /** Returns the position to reserve for the new result of a repeated step, unless an earlier run has continued without it. */
+  /**
+   * Returns the position in the history at which the handler should get the new result of a repeated step: that of its
+   * failure. Returns undefined if an earlier run has already continued past it.
+   */
   positionFor({ keepsPosition, finished, failedAt = [] }: Step): number | undefined {
     const position = failedAt.at(-1) ?? 0;
     return keepsPosition && finished === undefined && this.#lastTrigger <= position ? position : undefined;
@@ -74,12 +82,12 @@ export class BranchCheck {
     this.#current.hasNewFailure = step.state === "failed" && isNew;
   }
 
-  /** Returns the stored step that this call shows to be matched with a call of another branch, if there is one. */
+  /** Records a call. If it shows that a stored step is matched with a call of the wrong branch, returns that step. */
   onCall(identity: StepIdentity, found: Step | undefined, call: Call): Step | undefined {
     const name = nameOf(identity);
     const borrowed = this.#borrowed.get(name);
     if (borrowed !== undefined && descends(this.#current, this.#nodes.get(borrowed.owner))) return borrowed.step;
-    // An output with a digest has been matched by its value.
+    // A `publish` or `append` with a digest has already been matched by its value.
     if (found?.isDetached === true && found.digest === undefined && this.#isOfOtherBranch(found)) return found;
     if (identity.occurrence > 1) this.#repeatedNames.add(name);
     const node = { name, call, parent: this.#current, isRepeated: found?.failedAt !== undefined, hasNewFailure: false };
@@ -88,14 +96,20 @@ export class BranchCheck {
     return undefined;
   }
 
-  /** Whether a step has followed a failure, and is now called after that step's success. It may then be another call. */
+  /**
+   * Whether a step first followed another step's failure, and is now called after that step has succeeded. The call may
+   * then be a different one with the same name.
+   */
   followsOtherOutcome(step: Step): boolean {
     if (step.isDetached !== true || step.finished === undefined || step.digest !== undefined) return false;
     const { reached, owner } = this.#originOf(step);
     return reached?.failedAt !== undefined && owner?.hasNewFailure === false;
   }
 
-  /** Reports unreached steps that followed a failure and may have undone earlier work, once the handler is past that failure. */
+  /**
+   * Warns about stored steps that followed a failure and are now skipped, because they may have undone earlier work. It
+   * waits until the handler has got the new result of a repeated step.
+   */
   warnIfSkipped({ typeContext, delivery, dryRun }: StepRunnerParts, unreached: readonly Step[]): void {
     const repeated = [...this.#nodes.values()].filter(({ isRepeated }) => isRepeated);
     if (dryRun !== undefined || repeated.every((node) => this.#pending.has(node))) return;
@@ -107,7 +121,10 @@ export class BranchCheck {
     if (followsWork) warnSkippedSteps(typeContext, delivery.value.id, skipped);
   }
 
-  /** Keeps an output that a call of another branch has passed over, because its value differs. */
+  /**
+   * Remembers a stored `publish` or `append` that did not match the value of a call in another branch, so that its own
+   * branch can still match it.
+   */
   onPassed(step: Step): void {
     if (step.isDetached === true && !this.#isOfThisBranch(step)) this.#passed.add(step);
   }
@@ -156,7 +173,8 @@ export class BranchCheck {
         shareName(current, owner)
       );
     }
-    // Its branch has ended, so this call follows a join, unless a similar branch has now failed.
+    // The step's branch has ended, so this call follows something like `Promise.all`, and may take the step. The
+    // exception is a call that handles a new failure in a similar branch.
     return current.hasNewFailure && shareName(current, owner);
   }
 }
@@ -165,7 +183,11 @@ export function mixedUp(taken: Step, steps: readonly Step[]): QuorateError {
   const repeated = steps.flatMap((step) => (step.failedAt ?? []).map((position) => ({ step, position })));
   const { kind, name, occurrence } = repeated.sort((a, b) => a.position - b.position)[0]?.step ?? taken;
   return invalidArgument(
-    `after retry(), another call would take the stored ${describeStep(taken)}, because calls that share a name now come in another order. If another step has just failed, fix that and retry() again. Otherwise use retry({ from: ${JSON.stringify({ name, occurrence, kind })} }), which repeats that step with its key, and those that started after its failure with new keys. For new tasks, put the item in the names of its steps`,
+    `after retry(), another call would take the stored ${describeStep(taken)}, ` +
+      "because calls that share a name now come in another order. " +
+      "If another step has just failed, fix that and retry() again. Otherwise use retry({ from: " +
+      `${JSON.stringify({ name, occurrence, kind })} }), which repeats that step with its key, ` +
+      "and those that started after its failure with new keys. For new tasks, put the item in the names of its steps",
   );
 }
 

@@ -1,4 +1,7 @@
-/** `stepErrors: "original"`: only a replay gets a copy, whose class may be one that the worker has seen under that name. */
+/**
+ * Builds the error that a replay throws for a failed step with `stepErrors: "original"`, where the first run got the
+ * original. The copy's class is one that the type declares, or is guessed from the classes that the worker has seen.
+ */
 import type { ErrorClasses } from "../../../../context/guesses/error-classes.ts";
 import type { PlainStep } from "../../state/step-format.ts";
 import { type LostPart, type RestoreClass, Reviver } from "../error-reviver.ts";

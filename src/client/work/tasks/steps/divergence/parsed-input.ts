@@ -1,13 +1,14 @@
 /**
  * Keeps the output of a task's schema the same in every run. A schema may generate defaults or check the time, so the
- * first step stores how its output differs from the input.
+ * first step stores how its output differs from the input. That record is the "marker".
  *
  * Later runs still apply the schema, but take from it only what the stored output cannot supply: instances of the
- * application's classes, and fields that a deploy has added or given another type. Any other difference may come from the
- * time or from random numbers, and could make a replay repeat or skip steps.
+ * application's classes, and fields that a deploy has added or given another type. Any other difference may come from
+ * the time or from random numbers, and could make a replay repeat or skip steps.
  *
- * The time can also add a field or change its type. So if a replay with such a change leaves its history, a trial run gets the
- * stored output instead. If that follows the history, the task keeps it. Otherwise the handler has changed too.
+ * The time can also add a field or change its type. So if a replay with such changes leaves its history, "trial" runs
+ * get the output without one of the changes, and finally without any. If a trial follows the history, the fields that
+ * it left unchanged are "pinned": the task keeps their stored values. If none does, the handler has changed too.
  */
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../../context/error-message.ts";
@@ -28,13 +29,16 @@ type Copy =
 const MAX_SINGLE_TRIALS = 8;
 const SAME: Copy = ["same"];
 
-/** The first output as a `Copy`, followed by the output after the latest change of a type. Version 0.3 ignores the latter. */
+/**
+ * The first output as a `Copy`, followed by the output after a field last changed its type, and the pinned fields.
+ * Version 0.3 reads only the first output.
+ */
 type Marker = readonly [kind: Copy[0], content?: unknown, retyped?: Copy, pins?: Pins];
 
-/** The paths whose changes are not applied. Versions before 0.5 ignore them. */
+/** The paths of the fields that keep their stored values. Versions before 0.5 ignore them. */
 interface Pins {
   readonly kept: readonly string[];
-  /** Which set of further paths is on trial, or `over` if none has followed the history. */
+  /** The number of the current trial, which pins further paths, or `over` if no trial has followed the history. */
   readonly trial?: number | "over" | undefined;
 }
 
@@ -60,10 +64,11 @@ interface Differences {
 
 export interface ParsedInput {
   readonly value: unknown;
-  /** Null if the marker is stored. */
+  /** Returns the marker to store with the next step. Null if the stored one needs no change. */
   readonly markerOf: (() => ByteString | undefined) | null;
   /** Set if there is another output to try, should this run leave its history. Returns the marker that selects it. */
   readonly otherMarkerOf?: () => ByteString | undefined;
+  /** Set if this run tests whether the handler follows its history without some of the schema's changes. */
   readonly isTrial?: true;
 }
 
@@ -204,7 +209,7 @@ function restore(copy: Copy, part: Part, differences: Differences): unknown {
   const current = fresh.status === "fulfilled" ? fresh.value : undefined;
   const stored = shallowValueOf(copy);
   const [before, now] = [typeOf(stored), typeOf(current)];
-  // An empty value that the schema has chosen is an outcome, such as that of a check of the time.
+  // If the schema itself produced null or undefined, as after a check of the time, a value now is no change of type.
   const isRetyped = now !== null && now !== before && (before !== null || (stored === null && input === null));
   if (part.isAligned && isRetyped && accepts(differences, path)) return current;
   const keep = (): void => {

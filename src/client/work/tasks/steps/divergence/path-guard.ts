@@ -1,9 +1,13 @@
 /**
- * Keeps a replay that leaves its stored history from doing anything new. It applies with `onChangedPath: "wait"` or `"hold"`, and
- * whenever the handler has seen something else than its first run did: a lost part of an error, or another output of its schema.
+ * Keeps a replay that leaves its stored history from doing anything new. It applies with `onChangedPath: "wait"` or
+ * `"hold"`. It also applies if the handler may decide differently than in its first run, for one of two reasons:
  *
- * A call that is not stored proves nothing yet, because a crash may have interrupted it. So it is held until the handler has
- * got all the stored results that it has asked for. If a stored step is still not reached then, the path has changed.
+ * - It has read a "lost part": a property or class that a step's original error had, and that its stored copy lacks.
+ * - The type's schema now makes something else of the input, as after a deploy (see `parsed-input.ts`).
+ *
+ * A call of a step that is not stored does not prove a change, because a crash may have interrupted that step. So the
+ * call is held until the handler has got all the stored results that it has asked for. If a stored step is still not
+ * reached then, the path has changed.
  */
 import type { Scheduled } from "../../../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../../../errors.ts";
@@ -20,9 +24,9 @@ import type { Scheduler } from "../scheduler.ts";
 import { describeStep, warnLostErrorData, warnWaitingForPath } from "../step-warnings.ts";
 import { Pacing } from "./pacing.ts";
 
-/** How long a task waits before another handler may try it. */
+/** How long a task with a changed path is postponed before a worker replays it again. */
 export const PATH_RECHECK_MS = 15_000;
-/** How long new steps stay held for a handler that may be pacing its next stored call. */
+/** How long new steps are held while the handler may be awaiting a timer or limiter before its next stored step. */
 const MAX_PACE_MS = 30_000;
 
 interface Run {
@@ -44,7 +48,7 @@ export class PathGuard {
   readonly #marked = new Set<string>();
   readonly #held: { readonly step: Step | undefined; readonly release: () => void }[] = [];
   #lostRead: { readonly failed: PlainStep; readonly part: LostPart } | null = null;
-  /** The positions of the results after which the handler has read a lost part. */
+  /** For each read of a lost part, the position in the history of the last result that the handler had got. */
   readonly #lostAt = new Set<number>();
   readonly #pacing: Pacing | null;
   #paceTimer: Scheduled | null = null;
@@ -62,7 +66,7 @@ export class PathGuard {
     this.#pacing = Pacing.of(parts.log);
   }
 
-  /** Whether new steps and markers must be held. */
+  /** Whether the run must not yet start a new step, or store a marker such as that of `patched()`. */
   get isHolding(): boolean {
     return this.#held.length > 0 || this.#missing !== undefined;
   }
@@ -87,7 +91,7 @@ export class PathGuard {
   onLostRead(failed: PlainStep, part: LostPart): void {
     this.#lostAt.add(this.#replay.lastResult);
     if (part.isCertain && !this.#isOff) warnLostErrorData(this.#parts.typeContext, failed, part.path);
-    // The latest read is the most likely cause.
+    // If the path changes, the error message names the latest read, which is the most likely cause.
     this.#lostRead = { failed, part };
     const path = PATHS.lostClass(failed.finished ?? 0);
     if (part.className === undefined || part.path !== "error" || this.#isOff) return;
@@ -95,14 +99,20 @@ export class PathGuard {
     this.#marked.add(path);
   }
 
-  /** Ends the run if a lost read leads to a step where an earlier run, which was then suspended, had none. */
+  /**
+   * Ends the run if the handler, after reading a lost part, calls a step that is not stored, although an earlier run
+   * got past this point and was suspended without calling it.
+   */
   onUnknownCall(identity: StepIdentity): void {
     if (this.#lostRead === null || this.#isOff || this.#pacing?.isLateCall === true) return;
     if (this.#replay.lastResult > Number(this.#parts.log.data.get(PATHS.suspendedAt) ?? 0)) return;
     this.#stop(`its replay called the ${describeStep(identity)}, which an earlier run did not`);
   }
 
-  /** Ends the run if a lost read moves a stored step to another branch, where it would no longer be missing. */
+  /**
+   * Ends the run if the handler, after reading a lost part, calls a stored step in reaction to another result than it
+   * first did. The step counts as reached, so the check for missing steps would not notice this change.
+   */
   #checkBranch(found: Step): void {
     if (this.#lostRead === null || this.#isOff || this.#pacing?.hasChangedOrder === true) return;
     const { lastResult } = this.#replay;
@@ -113,12 +123,12 @@ export class PathGuard {
     }
   }
 
-  /** Whether an error before the end of the history counts as a changed path. */
+  /** Whether an error that the handler throws before the end of the history may come from a changed path. */
   get distrustsErrors(): boolean {
     return this.#lostRead !== null || this.isStrict;
   }
 
-  /** Called when no result is queued. Ends the run if the handler is about to continue on another path. */
+  /** Called when no result is waiting to be delivered. Ends the run if the handler is about to take another path. */
   onDrained(hasLiveWaits: () => boolean): void {
     const missing = this.#missing;
     if (missing === undefined) return this.#release();
@@ -131,14 +141,14 @@ export class PathGuard {
       this.#paceTimer ??= this.#parts.typeContext.store.clock.after(delayMs, leave);
       return;
     }
-    // By default, a stored wait may continue beside a branch that is only slow.
+    // By default, the task may wait although a step is missing, because that step's branch may only be slow.
     const isStrict = this.isStrict || this.#host.parsedInput?.otherMarkerOf !== undefined;
     if (!isStrict || !hasLiveWaits()) return;
     if (this.paced === null) this.#leave("began to wait", missing);
     else this.paced.expect(missing, () => this.#leave("began to wait", missing));
   }
 
-  /** Called when the handler has its result. Ends the run if that is too early. */
+  /** Called when the handler has finished. Ends the run if it has not reached all its stored steps. */
   onEnd(action: string): void {
     const missing = this.#missing;
     if (missing !== undefined) this.#leave(action, missing);
@@ -146,7 +156,9 @@ export class PathGuard {
   }
 
   onThrow(thrown: unknown): void {
-    // A snooze commits nothing. An error may be transient, so it can end a trial of the schema's output, but starts none.
+    // A snooze commits nothing, so it need not reach the stored steps. If the handler throws an error before it does,
+    // and this run is already testing an earlier output of the schema, the next candidate is tested. An error in a
+    // normal run starts no such tests, because it may be transient and unrelated to the schema.
     const missing = snoozeDelayOf(thrown) === undefined ? this.#missing : undefined;
     if (missing !== undefined && this.#host.parsedInput?.isTrial === true) this.tryOtherInput();
     else if (missing !== undefined && this.isStrict) {
@@ -161,7 +173,10 @@ export class PathGuard {
     this.#release();
   }
 
-  /** Ends the run for another one with the other output of the schema. Returns false if there is none to try. */
+  /**
+   * Ends the run, so that the task is replayed at once with the next candidate for the schema's output (see
+   * `parsed-input.ts`). Returns false if there is no such candidate.
+   */
   tryOtherInput(): boolean {
     const marker = this.#host.parsedInput?.otherMarkerOf?.();
     if (marker === undefined) return false;
@@ -178,7 +193,10 @@ export class PathGuard {
     return this.#replay.missing ?? (this.#lostRead === null ? undefined : this.#replay.followerOf(this.#lostAt));
   }
 
-  /** Whether pacing explains a missing step as well as the lost read does. */
+  /**
+   * Whether the handler may be late for the missing step because it awaits a timer or limiter, and not because it has
+   * read a lost part.
+   */
   #mayStillReach({ after = 0 }: Step): boolean {
     const { log, onChangedPath } = this.#parts;
     if (this.#lostRead === null || onChangedPath === "wait") return false;
@@ -215,14 +233,21 @@ export class PathGuard {
 
   get #advice(): string {
     if (this.#lostRead === null) {
-      return "Deploy the handler that it ran with, or guard the change with task.patched(); keep the time, random numbers and asynchronous work in steps";
+      return (
+        "Deploy the handler that it ran with, or guard the change with task.patched(); " +
+        "keep the time, random numbers and asynchronous work in steps"
+      );
     }
     const { failed, part } = this.#lostRead;
     const loss =
       part.className === undefined
         ? `which lacks ${part.path}; decide by the error's name, code or status`
-        : `for which ${part.path} instanceof ${part.className} is false; add that class to the task type's option errors`;
-    return `The handler got a copy of the error of ${JSON.stringify(failed.name)}, ${loss}. If a deploy has changed the steps, guard that with task.patched()`;
+        : `for which ${part.path} instanceof ${part.className} is false; ` +
+          "add that class to the task type's option errors";
+    return (
+      `The handler got a copy of the error of ${JSON.stringify(failed.name)}, ${loss}. ` +
+      "If a deploy has changed the steps, guard that with task.patched()"
+    );
   }
 }
 

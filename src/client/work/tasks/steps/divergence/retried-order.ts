@@ -9,7 +9,7 @@ import { BranchCheck, mixedUp } from "./branch-check.ts";
 interface Run {
   readonly parts: StepRunnerParts;
   readonly host: StepHost;
-  /** If set, the operator has chosen to keep the steps, so they need no warning. */
+  /** Set with `onAmbiguity: "refuse"`. Steps are then kept only on request (`keepSteps`), so they need no warning. */
   readonly refusals: object | null;
   readonly replay: Replay;
   readonly scheduler: Scheduler;
