@@ -85,7 +85,9 @@ function* sharedIds(fingerprints: readonly string[]): Generator<string> {
   for (const id of new Set(fingerprints.map(idOf))) {
     const secrets = fingerprints.filter((each) => each !== id && idOf(each) === id);
     if (secrets.length < 2) continue;
-    yield `the key ${JSON.stringify(id)} has ${secrets.length} different secrets (${secrets.join(", ")}): if one is mistyped, correct it. If it was ever the first key, also keep it last under the same ID until its removal is safe`;
+    yield `the key ${JSON.stringify(id)} has ${secrets.length} different secrets (${secrets.join(", ")}): ` +
+      "if one is mistyped, correct it. " +
+      "If it was ever the first key, also keep it last under the same ID until its removal is safe";
   }
 }
 

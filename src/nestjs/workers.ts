@@ -115,7 +115,9 @@ export class Workers {
     const registered = registeredOptions(this.#modules, handler.kind, handler.name);
     if (registered === null || Object.keys(own).length === 0) return registered ?? own;
     throw invalidArgument(
-      `QuorateModule: ${handler.label} sets ${Object.keys(own).join(", ")} of ${subjectOf(handler)}, which is also registered: move these options to QuorateModule.${REGISTER_METHOD[handler.kind]}(), so that producers use them too`,
+      "QuorateModule: " +
+        `${handler.label} sets ${Object.keys(own).join(", ")} of ${subjectOf(handler)}, which is also registered: ` +
+        `move these options to QuorateModule.${REGISTER_METHOD[handler.kind]}(), so that producers use them too`,
     );
   }
 

@@ -193,7 +193,8 @@ class KeyWriter {
     const found = batch[exists.indexOf(true)];
     const name = found === undefined ? "one of the backup's keys" : `the key ${JSON.stringify(textOf(found.key))}`;
     return callError(
-      `another client wrote ${name} during the restore, and it was not overwritten; ${formatCount(this.keys)} restored before that: stop all clients and empty the cluster, or overwrite with --merge --users`,
+      `another client wrote ${name} during the restore, and it was not overwritten; ${formatCount(this.keys)} ` +
+        "restored before that: stop all clients and empty the cluster, or overwrite with --merge --users",
     );
   }
 }

@@ -141,7 +141,9 @@ function automaticRevision(file: SnapshotFile, { initialCluster, warn }: Snapsho
   // Use the file's save time, not the clock: members are restored separately, and must all get the same revision.
   const revision = defaultRevision(file, file.savedAt, BUMP_FLAGS);
   warn(
-    `if the cluster was already restored after ${new Date(file.savedAt).toISOString()}, or has had over ${revision - file.revision} writes since, fencing tokens can repeat: in that case ${bumpRemedy(current - file.revision)}`,
+    `if the cluster was already restored after ${new Date(file.savedAt).toISOString()}, ` +
+      `or has had over ${revision - file.revision} writes since, fencing tokens can repeat: ` +
+      `in that case ${bumpRemedy(current - file.revision)}`,
   );
   return revision;
 }
@@ -151,7 +153,8 @@ function automaticEtcdRevision(saved: number, { initialCluster, warn }: Snapshot
   const current = defaultRevision({ revision: saved }, Date.now(), BUMP_FLAGS);
   const revision = initialCluster.length === 1 ? current : saved + ETCD_MARGIN;
   warn(
-    `the revision is raised from ${saved} to ${revision} and the history is compacted, so that revisions issued after the snapshot do not repeat. If etcd has had no writes since, restore with --bump-revision 0 to keep both`,
+    `the revision is raised from ${saved} to ${revision} and the history is compacted, so that revisions issued ` +
+      "after the snapshot do not repeat. If etcd has had no writes since, restore with --bump-revision 0 to keep both",
   );
   if (revision < current)
     warn(

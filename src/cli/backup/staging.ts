@@ -108,7 +108,11 @@ async function requireEmpty(disk: Disk, { directory, flag }: Target): Promise<st
   if (names === null) return null;
   if (names.includes(identityName))
     throw usageError(
-      `${flag} ${directory} is not empty (it contains ${identityName}): it holds a member's data, which may be the only copy. If this command has already created it, start the member; otherwise choose another directory. A member that bootstrapped here after a failed restore or repair holds an empty store, apart from later writes: stop it, and restore into another directory`,
+      `${flag} ${directory} is not empty (it contains ${identityName}): ` +
+        "it holds a member's data, which may be the only copy. " +
+        "If this command has already created it, start the member; otherwise choose another directory. " +
+        "A member that bootstrapped here after a failed restore or repair holds an empty store, " +
+        "apart from later writes: stop it, and restore into another directory",
     );
   const leftovers = [stagingName, ...((await hasStagedIdentity(disk, directory)) ? DATA_NAMES : [])];
   const found = names.find((name) => !isIgnoredName(name) && !leftovers.includes(name));

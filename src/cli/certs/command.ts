@@ -28,7 +28,8 @@ export function addCerts(program: Command, terminal: Terminal): void {
   const append = (value: string, earlier: readonly string[] = []): string[] => [...earlier, value];
   setHelp(
     command,
-    "Create a CA and certificates for members and users. A CA that is already in the directory is reused. Without --member and --user, the certificates are for the member localhost and the user root.",
+    "Create a CA and certificates for members and users. A CA that is already in the directory is reused. " +
+      "Without --member and --user, the certificates are for the member localhost and the user root.",
     [
       "quorate certs --member m1=10.0.0.1 --member m2=10.0.0.2 --member m3=10.0.0.3 --user root",
       "quorate certs --user alice",

@@ -35,7 +35,9 @@ export function addElect(program: Command, terminal: Terminal): void {
   addHoldOptions(command, {
     feature: "election",
     description:
-      "Join a leader election, run a command once elected, and resign when it exits. Candidates are elected in arrival order, except on Consul and Kubernetes, where any candidate may be next. With --number, the highest rank wins, and the command gets SIGTERM when a higher-ranked candidate joins.",
+      "Join a leader election, run a command once elected, and resign when it exits. " +
+      "Candidates are elected in arrival order, except on Consul and Kubernetes, where any candidate may be next. " +
+      "With --number, the highest rank wins, and the command gets SIGTERM when a higher-ranked candidate joins.",
     examples: [
       "quorate elect scheduler -- ./scheduler --primary",
       "quorate elect scheduler --number 7 --grace 3s -- ./scheduler --primary",

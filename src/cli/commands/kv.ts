@@ -113,7 +113,9 @@ export function addTxn(program: Command, terminal: Terminal): void {
   const command = program.command("txn");
   setHelp(
     command,
-    "Run an atomic key-value transaction from standard input. It has three sections, separated by blank lines: comparisons, operations to run if all are true, and operations to run otherwise.\n\nThe subcommands manage distributed (two-phase commit) transactions.",
+    "Run an atomic key-value transaction from standard input. It has three sections, separated by blank lines: " +
+      "comparisons, operations to run if all are true, and operations to run otherwise.\n\n" +
+      "The subcommands manage distributed (two-phase commit) transactions.",
     [`printf '%s\\n' 'ver("lock") = "0"' '' 'put lock me' '' 'get lock' | quorate txn`],
   );
   addClientOptions(command).action(async () => {

@@ -29,7 +29,10 @@ export function addLock(program: Command, terminal: Terminal): void {
   addHoldOptions(command, {
     feature: "lock",
     description:
-      "Acquire a distributed lock, run a command, and release the lock when it exits. Waiters acquire it in arrival order, except on Consul and Kubernetes, where any waiter may be next. On Quorate and etcd, `etcdctl lock lock/NAME/` takes the same lock. A read-write lock (--read, --write) is independent of the plain lock with the same name.",
+      "Acquire a distributed lock, run a command, and release the lock when it exits. " +
+      "Waiters acquire it in arrival order, except on Consul and Kubernetes, where any waiter may be next. " +
+      "On Quorate and etcd, `etcdctl lock lock/NAME/` takes the same lock. " +
+      "A read-write lock (--read, --write) is independent of the plain lock with the same name.",
     examples: [
       "quorate lock backup -- /usr/local/bin/backup --full",
       "quorate lock backup --timeout 0 -- sh -c 'deploy --fence \"$QUORATE_FENCE\"'",

@@ -132,7 +132,11 @@ function shellQuoted(value: string): string {
  * starts.
  */
 function secondVoterWarning(name: string, peerUrls: readonly string[]): string {
-  return `the cluster has no quorum until ${name} starts at ${peerUrls.join(",")}, because two members need both votes; if it cannot start, stop the first member, run quorate backup --data-dir, and restore into a new cluster; adding with --learner avoids this outage`;
+  return (
+    `the cluster has no quorum until ${name} starts at ${peerUrls.join(",")}, because two members need both votes; ` +
+    "if it cannot start, stop the first member, run quorate backup --data-dir, and restore into a new cluster; " +
+    "adding with --learner avoids this outage"
+  );
 }
 
 /** Returns the environment variables that the new member needs for `quorate serve`. */

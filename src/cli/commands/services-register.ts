@@ -85,7 +85,10 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
     );
   setHelp(
     command,
-    "Run a command and register it as a service instance until it exits. Without a command, the instance stays registered until Ctrl-C. On SIGTERM, SIGINT or SIGHUP, the instance drains for --linger before the signal is forwarded.\n\nExits with the command's exit code, or 69 if registration fails, for example because another instance keeps the ID for longer than --ttl.",
+    "Run a command and register it as a service instance until it exits. " +
+      "Without a command, the instance stays registered until Ctrl-C. On SIGTERM, SIGINT or SIGHUP, " +
+      "the instance drains for --linger before the signal is forwarded.\n\nExits with the command's exit code, " +
+      "or 69 if registration fails, for example because another instance keeps the ID for longer than --ttl.",
     [
       "quorate services register shop --address 10.0.0.7 --port 8080 --check-tcp 127.0.0.1:8080 -- ./shop --listen :8080",
       "quorate services register db --id db1 --address db1.internal --port 5432 --check-command 'pg_isready -q'",

@@ -25,7 +25,9 @@ export function addList(task: Command, terminal: Terminal): void {
   addFilter(command, STATES, new Option("--state <state>", "only tasks in this state").choices(STATES));
   setHelp(
     command,
-    "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: ID, state, attempts, and the failure reason or what a suspended task waits for. Table and JSON output add the stages and keys, the runnable tasks, and the ages of the oldest ready and runnable tasks.",
+    "List task types with their counts of blocked, waiting and running tasks. With a type, list its tasks: " +
+      "ID, state, attempts, and the failure reason or what a suspended task waits for. Table and JSON output " +
+      "add the stages and keys, the runnable tasks, and the ages of the oldest ready and runnable tasks.",
     ["quorate task list -w table", "quorate task list resize --state failed", "quorate task list resize --stage ready"],
   );
   addClientOptions(command).action((type: string | undefined) => {

@@ -21,7 +21,8 @@ export function addSettings(task: Command, terminal: Terminal): void {
     .argument("<type>", "task type");
   setHelp(
     command,
-    "Print the settings that a task type's workers have stored, and then each value in which a running worker differs. The columns are the option, its value, and the source: stored, or the worker's process.",
+    "Print the settings that a task type's workers have stored, and then each value in which a running " +
+      "worker differs. The columns are the option, its value, and the source: stored, or the worker's process.",
     ["quorate task settings resize -w table"],
   );
   addClientOptions(command).action((type: string) =>

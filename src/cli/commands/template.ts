@@ -36,7 +36,17 @@ export function addTemplate(program: Command, terminal: Terminal): void {
     .addOption(durationOption("--timeout <duration>", "timeout for each run of --check and --exec", "30s"));
   setHelp(
     command,
-    'Render config files from keys and services, and update them on every change. A file is replaced atomically, only if its content differs, and keeps its mode and owner. Files are left unchanged while the cluster is unreachable.\n\nTemplates contain JavaScript between <% and %>, which can call services("name"), key("name"), keys("prefix/") and env("NAME"). <%= … %> prints a value, and -%> removes the following newline. Escape values with identifier(…), quoteNginx(…), quoteHaproxy(…) or JSON.stringify(…).\n\nTemplates are read at startup. Each is at most 4 MiB of UTF-8, or UTF-16 with a byte order mark. Output is UTF-8 with the line endings of the template. Invalid UTF-8 in a template or value is an error.\n\nservices() skips an instance whose address is not an IP address or host name, or whose ID contains a control character. With { resolvable: true } it also skips host names that do not resolve. Lookups repeat every 10 s, and resolved names survive a resolver outage.',
+    "Render config files from keys and services, and update them on every change. " +
+      "A file is replaced atomically, only if its content differs, and keeps its mode and owner. " +
+      "Files are left unchanged while the cluster is unreachable.\n\n" +
+      'Templates contain JavaScript between <% and %>, which can call services("name"), key("name"), ' +
+      'keys("prefix/") and env("NAME"). <%= … %> prints a value, and -%> removes the following newline. ' +
+      "Escape values with identifier(…), quoteNginx(…), quoteHaproxy(…) or JSON.stringify(…).\n\n" +
+      "Templates are read at startup. Each is at most 4 MiB of UTF-8, or UTF-16 with a byte order mark. " +
+      "Output is UTF-8 with the line endings of the template. Invalid UTF-8 in a template or value is an error.\n\n" +
+      "services() skips an instance whose address is not an IP address or host name, or whose ID contains " +
+      "a control character. With { resolvable: true } it also skips host names that do not resolve. " +
+      "Lookups repeat every 10 s, and resolved names survive a resolver outage.",
     [
       'quorate template nginx.conf.eta /etc/nginx/nginx.conf --check "nginx -t -q -c {}" --exec "nginx -s reload"',
       "quorate template a.eta:/etc/a.conf b.eta:/etc/b.conf --once",

@@ -37,7 +37,10 @@ function addList(txn: Command, terminal: Terminal): void {
   const command = txn.command("list").summary("list in-flight and in-doubt distributed transactions");
   setHelp(
     command,
-    "List in-flight and in-doubt distributed transactions: name, state, age, votes, pending participants and coordinator session. Short-lived transactions may not appear. Three-phase transactions are recorded in their participants: use --participants, which also works while the cluster is down.",
+    "List in-flight and in-doubt distributed transactions: " +
+      "name, state, age, votes, pending participants and coordinator session. " +
+      "Short-lived transactions may not appear. Three-phase transactions are recorded in their participants: " +
+      "use --participants, which also works while the cluster is down.",
     ["quorate txn list -w table", "quorate txn list --participants participants.js"],
   );
   addSourceOptions(command).action(() => queryAndPrint(terminal, command, (source) => source.list()));
@@ -73,7 +76,10 @@ function addResolve(txn: Command, terminal: Terminal): void {
     );
   setHelp(
     command,
-    "Record the outcome of a transaction whose coordinator is gone. Fails if that conflicts with a recorded outcome or vote. Before --commit, check that every participant has prepared or committed. A three-phase transaction needs --participants and a reachable majority of them, and only the outcome that their states require is accepted.",
+    "Record the outcome of a transaction whose coordinator is gone. " +
+      "Fails if that conflicts with a recorded outcome or vote. " +
+      "Before --commit, check that every participant has prepared or committed. A three-phase transaction needs " +
+      "--participants and a reachable majority of them, and only the outcome that their states require is accepted.",
     [
       'quorate txn resolve quorate-1f3b5a7c9d2e4f60-694d8a1c0b2e5f01-1-7 --abort --note "stock was restored"',
       "quorate txn resolve NAME --commit --participants participants.js",

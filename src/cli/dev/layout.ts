@@ -164,7 +164,8 @@ function checkSettingsMatch({ dataDir, members, basePort, engine, phase2Quorum }
   for (const [flag, requested, stored] of comparisons) {
     if (requested === stored) continue;
     throw usageError(
-      `${formatFlag(flag, requested)} does not match the cluster in ${JSON.stringify(dataDir)}, which was created with ${formatFlag(flag, stored)}: use that setting, choose another --data-dir, or remove the directory`,
+      `${formatFlag(flag, requested)} does not match the cluster in ${JSON.stringify(dataDir)}, which was created ` +
+        `with ${formatFlag(flag, stored)}: use that setting, choose another --data-dir, or remove the directory`,
     );
   }
 }

@@ -20,7 +20,9 @@ export class ImportContext {
     this.#bytes += bytes;
     if (this.#bytes > this.#maxBytes)
       throw usageError(
-        `its data needs more than the ${formatByteSize(this.#maxBytes)} of memory that this process can use for it; give it more memory (see --max-old-space-size, if NODE_OPTIONS sets it), or ${this.#remedy} and save a new snapshot`,
+        `its data needs more than the ${formatByteSize(this.#maxBytes)} of memory that ` +
+          "this process can use for it; give it more memory (see --max-old-space-size, " +
+          `if NODE_OPTIONS sets it), or ${this.#remedy} and save a new snapshot`,
       );
   }
 

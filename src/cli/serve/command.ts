@@ -16,7 +16,10 @@ export function addServe(program: Command, terminal: Terminal): void {
   ]);
   command.addHelpText(
     "after",
-    "\nEach flag can also be set in the environment (QUORATE_DATA_DIR for --data-dir)\nor in the config file (data-dir: …). Precedence, highest first: flags, QUORATE_*\nvariables, the config file, etcd's variables (such as ETCD_DATA_DIR).\netcd's other flags are accepted with a warning: see docs/reference/configuration.md.",
+    "\nEach flag can also be set in the environment (QUORATE_DATA_DIR for --data-dir)\n" +
+      "or in the config file (data-dir: …). Precedence, highest first: flags, QUORATE_*\n" +
+      "variables, the config file, etcd's variables (such as ETCD_DATA_DIR).\n" +
+      "etcd's other flags are accepted with a warning: see docs/reference/configuration.md.",
   );
   for (const flag of flags) command.addOption(optionOf(flag));
   command.option(`--${CONFIG_FILE_FLAG} <path>`, "YAML or JSON file of settings, keyed by flag name");

@@ -42,7 +42,8 @@ export async function membersFromSrv(domain: string, suffix: string, self: Initi
   const own = await matchingUrls(urls, self.peerUrls);
   if (own.length !== 1) {
     throw usageError(
-      `--discovery-srv: exactly one SRV record of ${secure} or ${plain} must point to ${self.peerUrls.join(",")}, but they list ${urls.join(",") || "nothing"}: correct the records or --initial-advertise-peer-urls`,
+      `--discovery-srv: exactly one SRV record of ${secure} or ${plain} must point to ${self.peerUrls.join(",")}, ` +
+        `but they list ${urls.join(",") || "nothing"}: correct the records or --initial-advertise-peer-urls`,
     );
   }
   return urls.map((url) => ({ name: own.includes(url) ? self.name : url, peerUrls: [url] }));

@@ -96,7 +96,9 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     .option("--list-faults", "list the fault types");
   setHelp(
     command,
-    "Run deterministic simulations of a cluster with fault injection, and check its guarantees. The same seed and options reproduce a run. The default workload uses key-value clients. Exits with code 1 if a check fails.",
+    "Run deterministic simulations of a cluster with fault injection, and check its guarantees. " +
+      "The same seed and options reproduce a run. " +
+      "The default workload uses key-value clients. Exits with code 1 if a check fails.",
     [
       "quorate simulate --seeds 1000",
       "quorate simulate --seed 42 --trace 42.log",

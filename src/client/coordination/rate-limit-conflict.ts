@@ -49,7 +49,9 @@ export function longestWaitMs(own: Settings): number {
 export function warnOtherSettings(clock: Clock, description: string, opened: Settings, own: Settings): void {
   const code = "QUORATE_RATE_LIMIT_SETTINGS";
   logOf(clock).warnOnce(
-    `${description} allows ${own.limit} per ${own.windowMs} ms, but its calls also count in an open window of ${opened.limit} per ${opened.windowMs} ms, and are denied while that is full. Unless a deploy is changing the settings, give each limiter its own name.`,
+    `${description} allows ${own.limit} per ${own.windowMs} ms, ` +
+      `but its calls also count in an open window of ${opened.limit} per ${opened.windowMs} ms, ` +
+      "and are denied while that is full. Unless a deploy is changing the settings, give each limiter its own name.",
     code,
     code,
   );

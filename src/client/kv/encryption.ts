@@ -73,7 +73,8 @@ export function checkPlaintextCodec(codec: { readonly encode: object }, descript
   if (!encryption?.lacksPlaintextCodec) return;
   if (encryption.decryptOnly) throw plaintextCodecMissing(description);
   warnOnce(
-    `${description}: encrypted() has no codec, so it reads plain values as JSON, which turns the text 123 into a number and refuses most other text: set plaintextCodec to text or json(), whichever wrote the plain values`,
+    `${description}: encrypted() has no codec, so it reads plain values as JSON, which turns the text 123 into ` +
+      "a number and refuses most other text: set plaintextCodec to text or json(), whichever wrote the plain values",
     "QUORATE_ENCRYPTION_CODEC",
   );
 }

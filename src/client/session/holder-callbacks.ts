@@ -122,7 +122,9 @@ export class HolderCallbacks {
     const more = names.length > MAX_NAMED_HOLDS ? ` and ${names.length - MAX_NAMED_HOLDS} more` : "";
     const subject = `q.close: releasing ${names.slice(0, MAX_NAMED_HOLDS).join(", ")}${more}`;
     logOf(this.#clock).warnOnce(
-      `${subject} after ${Math.round(waitedMs)} ms, although the holder's callback is still running and may overlap with the next holder: return when the signal aborts, or stop the callback before closing; do not await close() inside it`,
+      `${subject} after ${Math.round(waitedMs)} ms, ` +
+        "although the holder's callback is still running and may overlap with the next holder: " +
+        "return when the signal aborts, or stop the callback before closing; do not await close() inside it",
       "QUORATE_HOLDER_STILL_RUNNING",
       subject,
     );

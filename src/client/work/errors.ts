@@ -41,7 +41,8 @@ export function messagesLost(group: string, count: number, partition: number, of
   return new QuorateError(
     "MESSAGES_LOST",
     GrpcStatus.dataLoss,
-    `retention deleted up to ${count} messages of partition ${partition}, through offset ${offset}, before ${group} processed them: call receive() again to continue, and increase retention or add consumers`,
+    `retention deleted up to ${count} messages of partition ${partition}, through offset ${offset}, ` +
+      `before ${group} processed them: call receive() again to continue, and increase retention or add consumers`,
     { retryable: true },
   );
 }

@@ -40,7 +40,9 @@ export function trackWorker<T extends Drainable>(worker: T, start: WorkerStart):
     if (start.replace === true || other.consumer.closing) workers.delete(earlier);
     else if (!isIntended(other, start)) {
       logOf(start.clock).warnOnce(
-        `${start.source} was started with a new handler while this client still runs an earlier one, so both get work; after a hot reload, pass { replace: true } or drain() the old worker first; to run several on purpose, give them the same handler function`,
+        `${start.source} was started with a new handler while this client still runs an earlier one, ` +
+          "so both get work; after a hot reload, pass { replace: true } or drain() the old worker first; " +
+          "to run several on purpose, give them the same handler function",
         "QUORATE_DUPLICATE_WORKER",
       );
     }

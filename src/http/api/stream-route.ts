@@ -35,7 +35,9 @@ export const STREAM: Route = {
   headers: { "Last-Event-ID": { type: "string", pattern: `^([0-9]*|${END})$` } },
   responses: {
     200: [
-      "Each entry is an event with its offset as the ID, and the JSON `{offset, value, source}` as data. The last event has the type and ID `end`, and the data `{error}`, where null means that the task is done. If the response ends without it, reconnect with Last-Event-ID.",
+      "Each entry is an event with its offset as the ID, and the JSON `{offset, value, source}` as data. " +
+        "The last event has the type and ID `end`, and the data `{error}`, where null means that the task is done. " +
+        "If the response ends without it, reconnect with Last-Event-ID.",
       {},
       "text/event-stream",
     ],

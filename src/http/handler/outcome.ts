@@ -92,7 +92,8 @@ function parseBody(text: string): Body {
 /** Omits the error, which may hold data of an encrypted task. */
 function warnIgnoredError(endpoint: string, status: number): void {
   warnOnce(
-    `httpHandler: ${endpoint} responded with ${status} and an "error", which is ignored, so a "result" beside it completes the task: respond with 500 to fail the attempt, or with 422 to fail the task`,
+    `httpHandler: ${endpoint} responded with ${status} and an "error", which is ignored, ` +
+      'so a "result" beside it completes the task: respond with 500 to fail the attempt, or with 422 to fail the task',
     "QUORATE_HTTP_HANDLER",
   );
 }

@@ -176,7 +176,10 @@ export function memberAt({ members }: ClusterDescription, urls: readonly string[
 }
 
 export function replacementAdvice(id: MemberId): string {
-  return `a member that lost its data needs a new ID; run: quorate member remove ${id.toString(16)}, then add it again. If a majority has lost its data, keep the remaining directories and see "Disaster recovery" in docs/backup.md`;
+  return (
+    `a member that lost its data needs a new ID; run: quorate member remove ${id.toString(16)}, then add it again. ` +
+    'If a majority has lost its data, keep the remaining directories and see "Disaster recovery" in docs/backup.md'
+  );
 }
 
 function isSameSet(a: readonly string[], b: readonly string[]): boolean {

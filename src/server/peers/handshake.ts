@@ -142,7 +142,11 @@ export function decodeBootstrapId(bytes: Uint8Array): bigint | null {
 /** Returns an error message if the two bootstrap IDs conflict, or null if they are equal or either is unknown. */
 export function bootstrapConflict(theirs: bigint, ours: bigint): string | null {
   if (theirs === 0n || ours === 0n || theirs === ours) return null;
-  return `wrong cluster: bootstrap ID ${idText(theirs)} offered, this member has ${idText(ours)}; two clusters were bootstrapped, restored or forced with the same URLs and token. Keep both data directories until you know which has your data`;
+  return (
+    `wrong cluster: bootstrap ID ${idText(theirs)} offered, this member has ${idText(ours)}; ` +
+    "two clusters were bootstrapped, restored or forced with the same URLs and token. " +
+    "Keep both data directories until you know which has your data"
+  );
 }
 
 export function encodeHandshakeResponse(response: HandshakeResponse, checksum: Checksum): Uint8Array {
@@ -213,7 +217,10 @@ export function respondToHello(hello: Hello, local: LocalIdentity): HandshakeRes
     return refusal(
       local,
       HandshakeCode.wrongCluster,
-      `wrong cluster: ${theirs} requested, this is ${ours}; members were bootstrapped with different --initial-cluster, token or --engine, were not all restored from one snapshot, or one has another cluster's data directory. Keep both directories until you know which has your data`,
+      `wrong cluster: ${theirs} requested, this is ${ours}; ` +
+        "members were bootstrapped with different --initial-cluster, token or --engine, " +
+        "were not all restored from one snapshot, or one has another cluster's data directory. " +
+        "Keep both directories until you know which has your data",
     );
   }
   if (hello.nonce === local.nonce) {

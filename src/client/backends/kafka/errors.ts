@@ -104,7 +104,10 @@ export function sessionExpired(group: string): QuorateError {
 }
 
 export function eventLoopBlocked(group: string, blockedMs: number, sessionTtlMs: number): QuorateError {
-  const message = `the session in ${group} expired because the event loop was blocked for ${Math.round(blockedMs)} ms, so its messages are delivered again without using an attempt: move blocking work to a worker thread, or raise sessionTtlMs (${sessionTtlMs})`;
+  const message =
+    `the session in ${group} expired because the event loop was blocked for ${Math.round(blockedMs)} ms, ` +
+    "so its messages are delivered again without using an attempt: " +
+    `move blocking work to a worker thread, or raise sessionTtlMs (${sessionTtlMs})`;
   return new QuorateError("SESSION_LOST", GrpcStatus.aborted, message, { retryable: true });
 }
 

@@ -44,7 +44,9 @@ export class SizeLimit {
     const stored = this.#storedSize(outgoing);
     const parts = `key, headers and framing${this.#compression === "none" ? "" : `, after ${this.#compression}`}`;
     const limit = stored > this.bytes ? `limit is ${this.bytes}` : "which the broker rejected as too large";
-    const message = `topic.publish: message is ${outgoing.record.value?.length ?? 0} bytes (${stored} with ${parts}), ${limit}; store the payload externally and send a reference, or raise the topic's max.message.bytes`;
+    const message =
+      `topic.publish: message is ${outgoing.record.value?.length ?? 0} bytes (${stored} with ${parts}), ${limit}; ` +
+      "store the payload externally and send a reference, or raise the topic's max.message.bytes";
     return new QuorateError("INVALID_ARGUMENT", GrpcStatus.invalidArgument, message, { cause: refusal?.cause });
   }
 

@@ -67,7 +67,8 @@ function outcomeOf(settled: PromiseSettledResult<unknown>): ItemOutcome {
 
 function warnAboutShape({ source, clock }: BatchSettings): void {
   logOf(clock).warnOnce(
-    `${source}: the batch handler returned an entry with the status "rejected" or "fulfilled", which may be a result or come from Promise.allSettled(); call complete(result), ack() or fail(error) on each item instead`,
+    `${source}: the batch handler returned an entry with the status "rejected" or "fulfilled", which may be a ` +
+      "result or come from Promise.allSettled(); call complete(result), ack() or fail(error) on each item instead",
     "QUORATE_BATCH",
     `${source}: shape`,
   );

@@ -62,7 +62,9 @@ export class Membership {
     if (this.#hasWarned) return;
     this.#hasWarned = true;
     logOf(sessions.store.clock).warn(
-      `${description} was dropped, or its topic deleted, while this member was running. The member receives nothing until the group exists again with ${layout.partitions} partitions; stop it, or start a new member`,
+      `${description} was dropped, or its topic deleted, while this member was running. ` +
+        `The member receives nothing until the group exists again with ${layout.partitions} partitions; ` +
+        "stop it, or start a new member",
       "QUORATE_GROUP_DROPPED",
     );
   }

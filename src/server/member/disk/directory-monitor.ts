@@ -51,7 +51,9 @@ export class DirectoryMonitor {
     const { dataDir, replica } = this.#options;
     this.#isLogged = false;
     if (isOnlyLock) {
-      this.problem = `the lock entry ${path} was deleted, so this member accepts no writes; the entry holds no data, so restart the member with the same data directory, and do not delete lock-* entries`;
+      this.problem =
+        `the lock entry ${path} was deleted, so this member accepts no writes; the entry holds no data, ` +
+        "so restart the member with the same data directory, and do not delete lock-* entries";
       this.#exitMessage = this.problem;
     } else {
       const cause = `files of the data directory ${dataDir} were deleted, moved or replaced (${path})`;

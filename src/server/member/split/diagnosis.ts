@@ -26,7 +26,8 @@ export function refuseIfRestored(peer: PeerResponse, { clusterId, self }: Initia
   throw new QuorateError(
     "CONFIG",
     GrpcStatus.invalidArgument,
-    `the member at ${peer.url} was restored from a snapshot (${summary(peer)}), but ${dataDir} is empty, so this member would bootstrap a separate, empty cluster. ${remedy}. Keep the restored member's data directory`,
+    `the member at ${peer.url} was restored from a snapshot (${summary(peer)}), but ${dataDir} is empty, ` +
+      `so this member would bootstrap a separate, empty cluster. ${remedy}. Keep the restored member's data directory`,
   );
 }
 
@@ -35,7 +36,9 @@ export function fewerMembers(own: ClusterDescription, configured: number, dataDi
   const isRestored = originOf(own) === "restored";
   const urls = own.members.flatMap(({ peerUrls }) => peerUrls).join(", ") || "no peer URL";
   return (
-    `--initial-cluster lists ${configured} members, but ${dataDir} was ${isRestored ? "restored" : "bootstrapped"} as a cluster of ${own.members.length} (${urls}), so the flag is ignored and this member shares no keys or locks with the others. ` +
+    `--initial-cluster lists ${configured} members, but ${dataDir} was ` +
+    `${isRestored ? "restored" : "bootstrapped"} as a cluster of ${own.members.length} (${urls}), ` +
+    "so the flag is ignored and this member shares no keys or locks with the others. " +
     `${isRestored ? `${RESTORE_ALL}. Or add` : "Add"} the others with quorate member add, and start them with new data directories. ${KEEP}`
   );
 }
@@ -53,7 +56,8 @@ function withOtherId(own: ClusterDescription, peer: PeerResponse): string {
   if (ours !== theirs) {
     const [restored, other] = ours === "restored" ? ["this member", peer.url] : [peer.url, "this member"];
     return (
-      `${restored} was restored from a snapshot, but ${other} was not. To serve the snapshot, run quorate snapshot restore for each member that was not restored, into a new data directory, with ${RESTORE_FLAGS}. ` +
+      `${restored} was restored from a snapshot, but ${other} was not. To serve the snapshot, run quorate ` +
+      `snapshot restore for each member that was not restored, into a new data directory, with ${RESTORE_FLAGS}. ` +
       "If you only meant to replace one member of a working cluster, use quorate member remove and quorate member add instead of a restore"
     );
   }

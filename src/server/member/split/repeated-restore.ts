@@ -24,7 +24,10 @@ export async function reportRepeatedRestore(
   if (earlier === undefined) return;
   environment.logger.error(
     { url: earlier.url },
-    `this member was restored a second time, but the member at ${earlier.url} still runs on the first restore of that snapshot: the cluster does not return to the snapshot, and this member has forgotten its votes and writes. ` +
-      "To return to the snapshot, stop all members, and restore each into a new data directory with a new --initial-cluster-token. To replace one member, use quorate member remove and quorate member add",
+    "this member was restored a second time, " +
+      `but the member at ${earlier.url} still runs on the first restore of that snapshot: ` +
+      "the cluster does not return to the snapshot, and this member has forgotten its votes and writes. " +
+      "To return to the snapshot, stop all members, and restore each into a new data directory with a new " +
+      "--initial-cluster-token. To replace one member, use quorate member remove and quorate member add",
   );
 }

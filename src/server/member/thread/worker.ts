@@ -86,7 +86,8 @@ async function start(): Promise<RunningMember> {
     throw new QuorateError(
       "INVALID_ARGUMENT",
       GrpcStatus.invalidArgument,
-      `${socketPath === null ? "listenPeerUrls is missing" : "shared: true needs a single member"}: ${options.dataDir} belongs to a cluster of ${members} members, whose peers must be able to reach this one`,
+      `${socketPath === null ? "listenPeerUrls is missing" : "shared: true needs a single member"}: ` +
+        `${options.dataDir} belongs to a cluster of ${members} members, whose peers must be able to reach this one`,
     );
   }
   // A single member becomes leader immediately, so wait for that here and spare the first calls the delay. In a larger

@@ -10,7 +10,8 @@ export function hasCode(error: unknown, codes: readonly string[]): boolean {
 export function alreadyOpenError(directory: string): DiskError {
   return diskError(
     "EBUSY",
-    `the data directory ${directory} is already open in this process (${process.pid}); reuse that client (keep it on globalThis if modules are reloaded), close it first, or pass shared: true to every start()`,
+    `the data directory ${directory} is already open in this process (${process.pid}); reuse that client ` +
+      "(keep it on globalThis if modules are reloaded), close it first, or pass shared: true to every start()",
   );
 }
 

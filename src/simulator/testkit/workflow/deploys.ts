@@ -6,7 +6,9 @@ import { differs, requireEnd } from "./verdicts.ts";
 import type { Run, Runner } from "./workflow-run.ts";
 
 const REMEDY =
-  "Keep the names and results of existing steps, and put each change behind task.patched(), with the old code in the other branch. It sees a step that a crash has interrupted only if the old version gave that step recordStart: true.";
+  "Keep the names and results of existing steps, " +
+  "and put each change behind task.patched(), with the old code in the other branch. " +
+  "It sees a step that a crash has interrupted only if the old version gave that step recordStart: true.";
 
 interface Versions {
   readonly old: Run;

@@ -140,7 +140,8 @@ export class Guards {
         const message =
           pid === 0
             ? `a prepared transaction ${problem}: find it in pg_prepared_xacts, and commit it or roll it back`
-            : `the SQL transaction of backend ${pid} ${problem}, and the role ${JSON.stringify(this.role)} may not terminate it: run pg_terminate_backend(${pid}), or grant that role pg_signal_backend`;
+            : `the SQL transaction of backend ${pid} ${problem}, and the role ${JSON.stringify(this.role)} ` +
+              `may not terminate it: run pg_terminate_backend(${pid}), or grant that role pg_signal_backend`;
         logOf(this.#clock).warn(message, "QUORATE_GUARD_TIMEOUT");
       }
     }

@@ -111,7 +111,9 @@ export function notConnected(server: string, cause: unknown): QuorateError {
   }
   if (/ECONNRESET|EPIPE|closed unexpectedly/.test(reason)) {
     return unavailable(
-      `${server} closed the connection (${reason}); if it requires TLS, use rediss:// and check the client certificate; if it is a proxy, check that it supports EVAL, and the AUTH, SELECT or HELLO that your settings need`,
+      `${server} closed the connection (${reason}); ` +
+        "if it requires TLS, use rediss:// and check the client certificate; " +
+        "if it is a proxy, check that it supports EVAL, and the AUTH, SELECT or HELLO that your settings need",
     );
   }
   return unavailable(`cannot reach ${server}: ${reason}`, cause instanceof ServerSilentError ? cause : undefined);

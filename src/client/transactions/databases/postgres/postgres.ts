@@ -290,7 +290,8 @@ class PostgresDatabase
       if (Number(slots) === 0) {
         throw settingsError(
           ctx.what,
-          "max_prepared_transactions is 0, which disables two-phase commit: set it in postgresql.conf to at least the number of concurrent transactions (for example, max_connections), and restart PostgreSQL",
+          "max_prepared_transactions is 0, which disables two-phase commit: set it in postgresql.conf to at " +
+            "least the number of concurrent transactions (for example, max_connections), and restart PostgreSQL",
         );
       }
       const isDedicated = session.isDirectTo(Number(pid));

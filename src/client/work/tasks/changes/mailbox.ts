@@ -296,6 +296,7 @@ function messageOps(
 function checkTotals({ caller, taskId }: Outgoing, totals: Totals): void {
   if (totals.messages <= MAX_MESSAGES && totals.bytes <= MAX_MAILBOX_BYTES) return;
   throw invalidArgument(
-    `${caller}: the task ${taskId} would have ${totals.messages} messages of ${totals.bytes} bytes, limits are ${MAX_MESSAGES} and ${MAX_MAILBOX_BYTES}; receive them and call task.continueWith(), or use a queue`,
+    `${caller}: the task ${taskId} would have ${totals.messages} messages of ${totals.bytes} bytes, ` +
+      `limits are ${MAX_MESSAGES} and ${MAX_MAILBOX_BYTES}; receive them and call task.continueWith(), or use a queue`,
   );
 }

@@ -24,7 +24,9 @@ export async function checkParent(
     if (reason === null) return;
     const subject = `task ${JSON.stringify(typeContext.type)}: a child was retried, but its parent ${reason}`;
     logOf(typeContext.store.clock).warnOnce(
-      `${subject}, so the result of ${id} may go unused by the task ${parent.id} of type ${JSON.stringify(parent.type)}; if the parent fails or has failed, retry() the parent, which also retries its failed children; otherwise cancel() the child unless you want its side effects`,
+      `${subject}, so the result of ${id} may go unused by the task ${parent.id} of type ` +
+        `${JSON.stringify(parent.type)}; if the parent fails or has failed, retry() the parent, ` +
+        "which also retries its failed children; otherwise cancel() the child unless you want its side effects",
       "QUORATE_PARENT_MOVED_ON",
       subject,
     );

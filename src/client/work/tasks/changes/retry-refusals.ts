@@ -41,7 +41,10 @@ export function refusePlainRetry(id: string, { failed, steps }: Followers): neve
   const rest = names.length > MAX_LISTED_NAMES ? ` and ${names.length - MAX_LISTED_NAMES} more` : "";
   throw retryRefused(
     id,
-    `${names.slice(0, MAX_LISTED_NAMES).join(", ")}${rest} followed the failure of ${JSON.stringify(failed.name)}. If that was a finally block or another branch, use retry({ keepSteps: true }), and no step with such a name runs again. If it was a catch block, use retry({ from }) with the first step that it has undone, or else retry({ from: ${selectorOf(failed)} })`,
+    `${names.slice(0, MAX_LISTED_NAMES).join(", ")}${rest} followed the failure of ${JSON.stringify(failed.name)}. ` +
+      "If that was a finally block or another branch, use retry({ keepSteps: " +
+      "true }), and no step with such a name runs again. If it was a catch block, " +
+      `use retry({ from }) with the first step that it has undone, or else retry({ from: ${selectorOf(failed)} })`,
   );
 }
 
@@ -57,6 +60,7 @@ export function hasLostRace(id: string, data: StepData, receive: Step, steps: re
   if (!hasMessage || !steps.some(({ finished = 0 }) => finished > started)) return false;
   throw retryRefused(
     id,
-    `receive(${JSON.stringify(name)}) may have lost a race before its message arrived, and would now win it. Use rewind({ from: ${selectorOf(from)}, includeFailed: true, messages }) with "keep" or "discard"`,
+    `receive(${JSON.stringify(name)}) may have lost a race before its message arrived, and would now win it. ` +
+      `Use rewind({ from: ${selectorOf(from)}, includeFailed: true, messages }) with "keep" or "discard"`,
   );
 }

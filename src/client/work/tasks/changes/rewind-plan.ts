@@ -135,7 +135,8 @@ function selectOne(id: string, steps: readonly Step[], from: StepSelector): Step
   const which = `${JSON.stringify(name)}${kind ? ` of kind ${kind}` : ""}${occurrence ? ` with occurrence ${occurrence}` : ""}`;
   if (last !== undefined) {
     throw invalidArgument(
-      `task.rewind: the step ${which} is ambiguous, because the task ${id} has ${matches.length} of them: give its occurrence and kind, such as ${JSON.stringify(last, ["name", "occurrence", "kind"])} for the last`,
+      `task.rewind: the step ${which} is ambiguous, because the task ${id} has ${matches.length} of them: ` +
+        `give its occurrence and kind, such as ${JSON.stringify(last, ["name", "occurrence", "kind"])} for the last`,
     );
   }
   const names = [...new Set(steps.map((step) => JSON.stringify(step.name)))].slice(0, MAX_LISTED_NAMES);

@@ -75,11 +75,15 @@ async function findCause(
     const cause = await unservedCause(typeContext, subject, problem, ctx);
     if (cause !== null) return cause;
     if (limit?.covers(task.type) === true && activeHandlers(limitWaits.get(limit)).size >= limit.concurrency) {
-      const message = `${problem}, but handlers that wait for tasks fill the shared limit of ${limit.concurrency}, so this process cannot start it: use context.call(), which frees the slot, or run ${subject} outside that limit`;
+      const message =
+        `${problem}, but handlers that wait for tasks fill the shared limit of ${limit.concurrency}, so this ` +
+        `process cannot start it: use context.call(), which frees the slot, or run ${subject} outside that limit`;
       return { code: "QUORATE_SELF_WAIT", subject, message };
     }
     if (needs === "handler" && (await areWorkersBlocked(typeContext, ctx))) {
-      const message = `${problem}, but every handler of ${subject} waits for a task of that type, so none can start: use context.call(), which frees the handler, or another task type, or a higher concurrency`;
+      const message =
+        `${problem}, but every handler of ${subject} waits for a task of that type, so none can start: ` +
+        "use context.call(), which frees the handler, or another task type, or a higher concurrency";
       return { code: "QUORATE_SELF_WAIT", subject, message };
     }
   }

@@ -40,7 +40,9 @@ export function isAmbiguity(message: string): boolean {
 
 export function uncertainOwner(method: string, name: unknown, step: string): QuorateError {
   return runRefused(
-    `task.${method}(${JSON.stringify(String(name))}) may belong to the handler or to the step ${JSON.stringify(step)}. Inside a step, call step.${method}() on the argument of its function. Beside running steps, use task.step(name, (step) => step.${method}(...))`,
+    `task.${method}(${JSON.stringify(String(name))}) may belong to the handler or to the step ` +
+      `${JSON.stringify(step)}. Inside a step, call step.${method}() on the argument of its function. ` +
+      `Beside running steps, use task.step(name, (step) => step.${method}(...))`,
   );
 }
 
@@ -61,5 +63,10 @@ export function selectorOf({ name, occurrence, kind }: StepIdentity): string {
 }
 
 export function sharedName({ name }: StepIdentity, failed: StepIdentity): string {
-  return `several calls share the name ${JSON.stringify(name)}, and one of them followed the failure of ${JSON.stringify(failed.name)}, so they can get each other's steps. Use retry({ from: ${selectorOf(failed)} }), which repeats that step with its key, and those that started after its failure with new keys. For new tasks, give each step its own name`;
+  return (
+    `several calls share the name ${JSON.stringify(name)}, ` +
+    `and one of them followed the failure of ${JSON.stringify(failed.name)}, so they can get each other's steps. ` +
+    `Use retry({ from: ${selectorOf(failed)} }), which repeats that step with its key, ` +
+    "and those that started after its failure with new keys. For new tasks, give each step its own name"
+  );
 }

@@ -238,7 +238,8 @@ function notCommitted(step?: Step): QuorateError {
 
 function notAwaited(step: Step | undefined): Error {
   return new NonRetryableError(
-    `${describe(step)} is not completed, but its SQL may have committed, so it is not retried: tx.complete() ran outside a transaction, or that ended during the call; run BEGIN first, and await the call before COMMIT`,
+    `${describe(step)} is not completed, but its SQL may have committed, so it is not retried: tx.complete() ` +
+      "ran outside a transaction, or that ended during the call; run BEGIN first, and await the call before COMMIT",
   );
 }
 

@@ -51,7 +51,8 @@ export function delaySuspension(run: Run, calls: number): number {
 
 function warnOutsideStep({ typeContext: { store, type } }: StepRunnerParts): void {
   logOf(store.clock).warnOnce(
-    `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and repeats that work; put all work that overlaps a wait into task.step(), and race waits with task.race()`,
+    `task ${JSON.stringify(type)}: its handler continued after the task was suspended, so it runs again and ` +
+      "repeats that work; put all work that overlaps a wait into task.step(), and race waits with task.race()",
     "QUORATE_WORK_OUTSIDE_STEP",
   );
 }

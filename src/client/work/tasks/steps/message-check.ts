@@ -67,7 +67,9 @@ function warnInvalid(
   const subject = `task ${JSON.stringify(type)}: a message ${JSON.stringify(name)} is invalid`;
   const why = codec.cipher.encryption === undefined ? ` (${reason})` : "";
   logOf(store.clock).warnOnce(
-    `${subject}${why}: the task ${delivery.value.id} has ${isRequest ? "refused" : "skipped"} the one with ID ${JSON.stringify(id)}, and lists it in pendingMessages. Send a valid value with a new ID, and give the sender the option messages`,
+    `${subject}${why}: ` +
+      `the task ${delivery.value.id} has ${isRequest ? "refused" : "skipped"} the one with ID ${JSON.stringify(id)}, ` +
+      "and lists it in pendingMessages. Send a valid value with a new ID, and give the sender the option messages",
     "QUORATE_MESSAGE_INVALID",
     subject,
   );

@@ -84,7 +84,8 @@ export class Outputs {
     for (const [other, { length }] of this.#published) if (other !== path) bytes += length;
     if (count > MAX_OUTPUT_NAMES || bytes > MAX_PUBLISHED_BYTES) {
       throw invalidArgument(
-        `task.publish: with ${JSON.stringify(name)} the task would have ${count} published values of ${bytes} bytes, limits are ${MAX_OUTPUT_NAMES} and ${MAX_PUBLISHED_BYTES}; publish undefined to delete a value`,
+        `task.publish: with ${JSON.stringify(name)} the task would have ${count} published values of ${bytes} ` +
+          `bytes, limits are ${MAX_OUTPUT_NAMES} and ${MAX_PUBLISHED_BYTES}; publish undefined to delete a value`,
       );
     }
     this.#published.set(path, value);
@@ -105,7 +106,9 @@ export class Outputs {
     const size = path.length + entry.length;
     if (entries >= MAX_STREAM_ENTRIES || bytes + size > MAX_STREAM_BYTES) {
       throw invalidArgument(
-        `task.append: the task's streams would have ${entries + 1} entries of ${bytes + size} bytes, limits are ${MAX_STREAM_ENTRIES} and ${MAX_STREAM_BYTES}; call task.continueWith() earlier, which drops the oldest entries`,
+        `task.append: the task's streams would have ${entries + 1} entries of ${bytes + size} bytes, ` +
+          `limits are ${MAX_STREAM_ENTRIES} and ${MAX_STREAM_BYTES}; ` +
+          "call task.continueWith() earlier, which drops the oldest entries",
       );
     }
     const head = { ...before, last: before.last + 1, bytes: before.bytes + size };

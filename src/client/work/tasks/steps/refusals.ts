@@ -64,7 +64,10 @@ export class Refusals {
   }
 
   onOvertakenReceive(name: string): void {
-    const problem = `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting, so a message may belong to either. Give concurrent branches different message names. For a race, use timeoutMs, or pass task.receive() to task.race()`;
+    const problem =
+      `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting, ` +
+      "so a message may belong to either. Give concurrent branches different message names. " +
+      "For a race, use timeoutMs, or pass task.receive() to task.race()";
     this.#run.onError(runRefused(problem, "wait"));
   }
 

@@ -172,7 +172,10 @@ export class Replay {
     );
     if (next === undefined || !this.#expected.has(next)) return null;
     return invalidArgument(
-      `the step ${JSON.stringify(name)} cannot start: after the error of ${JSON.stringify(failed.name)}, an earlier run continued with ${JSON.stringify(next.name)}. A replay gets a copy of that error, for which instanceof ${className} may be false; add the class to the task type's option errors, then retry() the task`,
+      `the step ${JSON.stringify(name)} cannot start: after the error of ${JSON.stringify(failed.name)}, ` +
+        `an earlier run continued with ${JSON.stringify(next.name)}. ` +
+        `A replay gets a copy of that error, for which instanceof ${className} may be false; ` +
+        "add the class to the task type's option errors, then retry() the task",
     );
   }
 

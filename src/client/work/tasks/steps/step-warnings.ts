@@ -20,12 +20,17 @@ export function describeStep({ kind, name, occurrence }: StepIdentity): string {
 }
 
 export function warnDroppedEffect(typeContext: TaskTypeContext, key: string, step: string): void {
-  const problem = `the effect on ${JSON.stringify(key)} was dropped, because the step ${JSON.stringify(step)} had not finished when its handler ended; await that step, or limit it with timeoutMs instead of a race`;
+  const problem =
+    `the effect on ${JSON.stringify(key)} was dropped, because the step ${JSON.stringify(step)} had ` +
+    "not finished when its handler ended; await that step, or limit it with timeoutMs instead of a race";
   warn(typeContext, "QUORATE_EFFECT_DROPPED", "dropped effect", problem);
 }
 
 export function warnKeptStep(typeContext: TaskTypeContext, kept: Step): void {
-  const problem = `after retry(), the ${describeStep(kept)} does not run, because a step of that name ran after the failure. That is right for a finally block. If it was another call, as in a catch block, give the two different names, and use retry({ from }) for failed tasks`;
+  const problem =
+    `after retry(), the ${describeStep(kept)} does not run, because a step of that name ran after the failure. ` +
+    "That is right for a finally block. If it was another call, as in a catch block, " +
+    "give the two different names, and use retry({ from }) for failed tasks";
   warn(typeContext, "QUORATE_STEP_REUSED", "kept step", problem);
 }
 
@@ -33,7 +38,11 @@ export function warnKeptStep(typeContext: TaskTypeContext, kept: Step): void {
 export function warnSkippedSteps(typeContext: TaskTypeContext, id: string, skipped: readonly Step[]): void {
   const names = [...new Set(skipped.map(({ name }) => JSON.stringify(name)))];
   const rest = names.length > MAX_LISTED_STEPS ? ` and ${names.length - MAX_LISTED_STEPS} more` : "";
-  const problem = `after retry(), the task ${id} has continued without reaching ${names.slice(0, MAX_LISTED_STEPS).join(", ")}${rest}, which ran after its failure. If a catch block has undone earlier steps there, they were not repeated: check this task, and use retry({ from }) with the first undone step for others`;
+  const problem =
+    "after retry(), " +
+    `the task ${id} has continued without reaching ${names.slice(0, MAX_LISTED_STEPS).join(", ")}${rest}, ` +
+    "which ran after its failure. If a catch block has undone earlier steps there, they were not repeated: " +
+    "check this task, and use retry({ from }) with the first undone step for others";
   warn(typeContext, "QUORATE_STEP_SKIPPED", `skipped steps of ${id}`, problem);
 }
 
@@ -42,7 +51,9 @@ export function warnNestedCall(typeContext: TaskTypeContext, { message }: Error)
 }
 
 export function warnCaughtSnooze(typeContext: TaskTypeContext, snoozed: Step, next: Step): void {
-  const problem = `the step ${JSON.stringify(next.name)} has started after the snooze of ${JSON.stringify(snoozed.name)}, which will run again; in a catch block, rethrow a SnoozeError before any step`;
+  const problem =
+    `the step ${JSON.stringify(next.name)} has started after the snooze of ${JSON.stringify(snoozed.name)}, ` +
+    "which will run again; in a catch block, rethrow a SnoozeError before any step";
   warn(typeContext, "QUORATE_STEP_ERROR", "caught snooze", problem);
 }
 
@@ -56,7 +67,10 @@ export function warnWaitingForPath(typeContext: TaskTypeContext, id: string, rea
 }
 
 export function warnOvertakenReceive(typeContext: TaskTypeContext, name: string): void {
-  const problem = `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting, and gets a message first. If the earlier one has lost a race inside an async function, it can still take a message; use timeoutMs, pass task.receive() to task.race(), or give concurrent branches different names`;
+  const problem =
+    `receive(${JSON.stringify(name)}) was called while an earlier one is still waiting, and gets a message first. ` +
+    "If the earlier one has lost a race inside an async function, it can still take a message; " +
+    "use timeoutMs, pass task.receive() to task.race(), or give concurrent branches different names";
   warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "overtaken receive", problem);
 }
 
@@ -72,13 +86,18 @@ export function warnWithheldMessage(
   const messages = new MessageIndex(log);
   for (const { name, firstMessage } of bounded) {
     if (messages.first(name) === messages.first(name, firstMessage)) continue;
-    const problem = `after a retry or rewind of the task ${id}, receive(${JSON.stringify(name)}) waits for a new message, because the older ones may belong to another receive of that name. Send one with a new ID. To avoid this, give the receives different names`;
+    const problem =
+      `after a retry or rewind of the task ${id}, receive(${JSON.stringify(name)}) waits for a new message, ` +
+      "because the older ones may belong to another receive of that name. " +
+      "Send one with a new ID. To avoid this, give the receives different names";
     warn(typeContext, "QUORATE_AMBIGUOUS_RECEIVE", "withheld message", problem);
   }
 }
 
 export function warnAmbiguousCaller(typeContext: TaskTypeContext, method: string, name: string, outcome: string): void {
-  const problem = `task.${method}(${JSON.stringify(name)}) ${outcome}, but its caller is uncertain, because a limiter, pool or emitter can change the async context. Inside a step, call ${method}() on the argument of the step's function`;
+  const problem =
+    `task.${method}(${JSON.stringify(name)}) ${outcome}, but its caller is uncertain, because a limiter, pool or ` +
+    `emitter can change the async context. Inside a step, call ${method}() on the argument of the step's function`;
   warn(typeContext, "QUORATE_AMBIGUOUS_CALLER", `${method} ${outcome.split('"')[0]}`, problem);
 }
 
@@ -93,43 +112,64 @@ export function warnUnawaitedFailure(typeContext: TaskTypeContext, subject: stri
 }
 
 export function warnUncaughtCopy(typeContext: TaskTypeContext, { name }: StepIdentity): void {
-  const problem = `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached the steps that followed in an earlier run. A stored error can lose the application's class, so list that in the task type's option errors, or test its name or code instead of using instanceof. retry() keeps that error; retry({ from }) repeats the step`;
+  const problem =
+    `its handler threw the stored error of the step ${JSON.stringify(name)} before it reached ` +
+    "the steps that followed in an earlier run. A stored error can lose the application's class, " +
+    "so list that in the task type's option errors, or test its name or code instead of using instanceof. " +
+    "retry() keeps that error; retry({ from }) repeats the step";
   warn(typeContext, "QUORATE_STEP_ERROR", "uncaught copy", problem);
 }
 
 export function warnUndeclaredError(typeContext: TaskTypeContext, { name }: Step, className: string): void {
-  const problem = `the error of the step ${JSON.stringify(name)} is stored, but its class ${className} is not declared. On another worker, instanceof ${className} can be false for it, so a replay may fail or take another branch; add the class to the task type's option errors`;
+  const problem =
+    `the error of the step ${JSON.stringify(name)} is stored, but its class ${className} is not declared. ` +
+    `On another worker, instanceof ${className} can be false for it, so a replay may fail or take another branch; ` +
+    "add the class to the task type's option errors";
   warn(typeContext, "QUORATE_UNDECLARED_ERROR", `undeclared ${className}`, problem);
 }
 
 export function warnLargeResults(typeContext: TaskTypeContext, bytes: number): void {
-  const problem = `the large results of its steps and children have ${bytes} bytes. Every replay reads them, and the task fails at ${MAX_CHUNKED_BYTES}; store the data separately and return a reference`;
+  const problem =
+    `the large results of its steps and children have ${bytes} bytes. Every replay reads them, ` +
+    `and the task fails at ${MAX_CHUNKED_BYTES}; store the data separately and return a reference`;
   warn(typeContext, "QUORATE_LARGE_RESULTS", "large results", problem);
 }
 
 export function warnNotRetried(typeContext: TaskTypeContext, { name }: StepIdentity): void {
-  const problem = `the step ${JSON.stringify(name)} has failed its task without using the remaining attempts, because a step in catch or finally ran after it and may have undone earlier work. To retry it first, give the step the option attempts; 1 turns this warning off`;
+  const problem =
+    `the step ${JSON.stringify(name)} has failed its task without using the remaining attempts, ` +
+    "because a step in catch or finally ran after it and may have undone earlier work. " +
+    "To retry it first, give the step the option attempts; 1 turns this warning off";
   warn(typeContext, "QUORATE_STEP_NOT_RETRIED", "step not retried", problem);
 }
 
 export function warnChangedPath(typeContext: TaskTypeContext, id: string, step: Step): void {
-  const problem = `a replay of the task ${id} took another path: it continued without reaching the stored ${describeStep(step)}. Guard a change of the handler with task.patched(), and keep the time, random numbers and other changing values in steps`;
+  const problem =
+    `a replay of the task ${id} took another path: it continued without reaching the stored ${describeStep(step)}. ` +
+    "Guard a change of the handler with task.patched(), " +
+    "and keep the time, random numbers and other changing values in steps";
   warn(typeContext, "QUORATE_CHANGED_PATH", "changed path", problem);
 }
 
 export function warnReleasedHold(typeContext: TaskTypeContext, description: string, cause: string): void {
-  const problem = `${description} was released because ${cause}, so it protects nothing during the wait; acquire it inside a step, or use perKey.holdWhileWaiting. If it is not the handler's, acquire it with detached: true`;
+  const problem =
+    `${description} was released because ${cause}, so it protects nothing during the wait; acquire it inside a step, ` +
+    "or use perKey.holdWhileWaiting. If it is not the handler's, acquire it with detached: true";
   warn(typeContext, "QUORATE_HELD_ACROSS_WAIT", "released hold", problem);
 }
 
 export function warnKeptHold(typeContext: TaskTypeContext, description: string, cause: string): void {
-  const problem = `${description} is still held although ${cause}, because a run() callback or a step may be using it. If its holder depends on a wait of the handler, it is never released: release it before the wait`;
+  const problem =
+    `${description} is still held although ${cause}, because a run() callback or a step may be using it. ` +
+    "If its holder depends on a wait of the handler, it is never released: release it before the wait";
   warn(typeContext, "QUORATE_HELD_ACROSS_WAIT", "kept hold", problem);
 }
 
 export function warnPendingBranch(typeContext: TaskTypeContext): void {
   const problem =
-    "its handler has returned while a branch awaits a step or wait. That branch never continues, so its finally blocks do not run, and it keeps any limiter slot or connection; hold those inside a step, and race waits with task.race()";
+    "its handler has returned while a branch awaits a step or wait. " +
+    "That branch never continues, so its finally blocks do not run, and it keeps any limiter slot or connection; " +
+    "hold those inside a step, and race waits with task.race()";
   warn(typeContext, "QUORATE_PENDING_BRANCH", "pending branch", problem);
 }
 
@@ -150,7 +190,9 @@ export function warnEndlessHandler(typeContext: TaskTypeContext): void {
 }
 
 export function warnInputKept(typeContext: TaskTypeContext, path: string): void {
-  const problem = `its schema now gives another value for ${path}, but a task that has started keeps the earlier one. Give a changed conversion a new field name, and compute values that depend on the time in a step`;
+  const problem =
+    `its schema now gives another value for ${path}, but a task that has started keeps the earlier one. ` +
+    "Give a changed conversion a new field name, and compute values that depend on the time in a step";
   warn(typeContext, "QUORATE_CHANGED_PATH", "input kept", problem);
 }
 
@@ -167,7 +209,11 @@ export function warnCleanupFailed(typeContext: TaskTypeContext, id: string, reas
 
 /** Appears for each task, because it stays unfinished until the handler changes. */
 export function warnCleanupBlocked(typeContext: TaskTypeContext, id: string, { kind, name }: Step): void {
-  const problem = `the cancellation of the task ${id} is waiting, because its replay reaches neither all its cleanup steps nor the stored ${kind} ${JSON.stringify(name)}. Deploy the handler that it ran with, or guard the change with task.patched(). To give up the cleanup, throw a NonRetryableError for this task at the start of the handler`;
+  const problem =
+    `the cancellation of the task ${id} is waiting, ` +
+    `because its replay reaches neither all its cleanup steps nor the stored ${kind} ${JSON.stringify(name)}. ` +
+    "Deploy the handler that it ran with, or guard the change with task.patched(). " +
+    "To give up the cleanup, throw a NonRetryableError for this task at the start of the handler";
   warn(typeContext, "QUORATE_CLEANUP_BLOCKED", problem, problem);
 }
 
@@ -177,7 +223,10 @@ export function warnUnlistedClass(
   path: string,
   className: string,
 ): void {
-  const problem = `its handler has used the class of the error of ${JSON.stringify(name)}, but ${path} is a copy that lacks the class ${className}, so instanceof ${className} can be false for it; add the class to the task type's option errors, which applies to later failures`;
+  const problem =
+    `its handler has used the class of the error of ${JSON.stringify(name)}, ` +
+    `but ${path} is a copy that lacks the class ${className}, so instanceof ${className} can be false for it; ` +
+    "add the class to the task type's option errors, which applies to later failures";
   warn(typeContext, "QUORATE_UNDECLARED_ERROR", `undeclared ${className}`, problem);
 }
 

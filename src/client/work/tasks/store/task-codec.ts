@@ -272,7 +272,8 @@ function parsePlain(text: string): unknown {
 function warnIfCopied(type: string, input: unknown): void {
   if (!isEncoded(input)) return;
   warnOnce(
-    `task ${JSON.stringify(type)}: an input whose only key is ${Object.keys(input)[0]} is treated as plain data, and is not decoded; if it is a copy of a stored input, pass the decoded value from a client that has the codec`,
+    `task ${JSON.stringify(type)}: an input whose only key is ${Object.keys(input)[0]} is treated as plain data, ` +
+      "and is not decoded; if it is a copy of a stored input, pass the decoded value from a client that has the codec",
     "QUORATE_ENCODED_INPUT",
   );
 }

@@ -21,7 +21,10 @@ export function warnUnreceived(
   if (first === undefined) return;
   const subject = `task ${JSON.stringify(type)}: a message was never received`;
   logOf(store.clock).warnOnce(
-    `${subject}: the task ${id} ended with ${messages.length} pending, the oldest named ${JSON.stringify(first.name)} with ID ${JSON.stringify(first.id)}; status({ details: true }) lists them as pendingMessages. Send them to another task, or end the handler with task.continueWith(), which keeps them`,
+    `${subject}: the task ${id} ended with ${messages.length} pending, ` +
+      `the oldest named ${JSON.stringify(first.name)} with ID ${JSON.stringify(first.id)}; ` +
+      "status({ details: true }) lists them as pendingMessages. " +
+      "Send them to another task, or end the handler with task.continueWith(), which keeps them",
     "QUORATE_MESSAGE_NOT_RECEIVED",
     subject,
   );

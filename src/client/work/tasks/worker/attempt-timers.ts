@@ -67,7 +67,9 @@ export class AttemptTimers {
     if (steps?.hasFinishedStep === true && step !== undefined && stepMs <= WHOLE_RUN * runMs) {
       const { type } = steps.parts.typeContext;
       logOf(this.#clock).warnOnce(
-        `task ${JSON.stringify(type)}: runMs (${runMs} ms) has interrupted the step ${JSON.stringify(step.name)} after only ${stepMs} ms, because it covers all consecutive steps. The next attempt repeats interrupted steps. To limit each step, replace runMs with steps: { timeoutMs }`,
+        `task ${JSON.stringify(type)}: runMs (${runMs} ms) has interrupted the step ` +
+          `${JSON.stringify(step.name)} after only ${stepMs} ms, because it covers all consecutive steps. ` +
+          "The next attempt repeats interrupted steps. To limit each step, replace runMs with steps: { timeoutMs }",
         "QUORATE_STEP_INTERRUPTED",
         `run limit in task ${type}`,
         { taskType: type, taskId: steps.parts.delivery.value.id },

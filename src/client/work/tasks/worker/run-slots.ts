@@ -137,7 +137,10 @@ export class RunSlots {
     this.#release(slot);
     if (this.#parts.isStopping()) return user.steps?.leaveBackoff();
     if (this.#parked.size >= MAX_PARKED_RUNS || this.#parkedBytes >= MAX_PARKED_BYTES) {
-      const problem = `${this.#parked.size} tasks with ${this.#parkedBytes} bytes wait for a step's next attempt in this worker, so further ones count toward its concurrency; throw unavailable() during an outage, or lower steps.localBackoffMs`;
+      const problem =
+        `${this.#parked.size} tasks with ${this.#parkedBytes} bytes wait for a step's next attempt in this worker, ` +
+        "so further ones count toward its concurrency; " +
+        "throw unavailable() during an outage, or lower steps.localBackoffMs";
       return this.#warn("parked runs", problem);
     }
     const bytes = slot.task.storedBytes;
@@ -162,7 +165,11 @@ export class RunSlots {
       if (!isBusy && idleRound === round && this.#waiters.size > 0) this.#release(slot);
     }
     if (this.#stalledMs !== STALLED_MS) return;
-    const problem = `a step has been due for ${STALLED_MS / 1_000} s, while the steps of other tasks use this worker's concurrency of ${this.#parts.pool.concurrency}. If they wait for a lock or limiter that is held around that step, acquire it inside the step's function. Otherwise raise concurrency`;
+    const problem =
+      `a step has been due for ${STALLED_MS / 1_000} s, ` +
+      `while the steps of other tasks use this worker's concurrency of ${this.#parts.pool.concurrency}. ` +
+      "If they wait for a lock or limiter that is held around that step, acquire it inside the step's function. " +
+      "Otherwise raise concurrency";
     this.#warn("due step", problem);
   };
 

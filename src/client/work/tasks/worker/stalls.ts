@@ -118,7 +118,10 @@ export class IdleHandlers {
   #warn(id: string): void {
     const wait =
       this.#backedOff === undefined ? "a wait" : `the backoff of the step ${JSON.stringify(this.#backedOff)}`;
-    const problem = `has been outside any step or wait for over ${IDLE_MS / 1_000} s. This worker has suspended a run during ${wait}, and a limiter, pool or mutex held around that is never released. If the handler waits for one, acquire it inside the step's function, and restart the process. Other slow work also belongs in a step`;
+    const problem =
+      `has been outside any step or wait for over ${IDLE_MS / 1_000} s. This worker has suspended a run during ` +
+      `${wait}, and a limiter, pool or mutex held around that is never released. If the handler waits for one, ` +
+      "acquire it inside the step's function, and restart the process. Other slow work also belongs in a step";
     warn(this.#typeContext, "idle handler", id, problem);
   }
 }

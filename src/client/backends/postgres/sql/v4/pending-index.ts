@@ -32,7 +32,10 @@ END $$;
 }
 
 export function pendingIndex({ id }: Schema, reason: string): string {
-  return `the schema ${id} has no index of task IDs yet (${reason}), so inspect_tasks scans all tasks to find an ID: run quorate migrate --endpoints as its owner, which builds the index without blocking writers`;
+  return (
+    `the schema ${id} has no index of task IDs yet (${reason}), so inspect_tasks scans all tasks to find an ID: ` +
+    "run quorate migrate --endpoints as its owner, which builds the index without blocking writers"
+  );
 }
 
 export function createIndex(schema: Schema): string {

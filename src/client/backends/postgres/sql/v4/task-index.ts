@@ -25,7 +25,10 @@ export function findTaskIndex({ id: s }: Schema): string {
 }
 
 export function missingTaskIndex({ id }: Schema): string {
-  return `the schema ${id} is too large to index during its upgrade, so inspect_tasks scans all tasks to find an ID: run quorate migrate --endpoints as its owner, which builds the index without blocking writers`;
+  return (
+    `the schema ${id} is too large to index during its upgrade, so inspect_tasks scans all tasks to find an ID: ` +
+    "run quorate migrate --endpoints as its owner, which builds the index without blocking writers"
+  );
 }
 
 export function taskIdFunction({ id: s }: Schema): string {
