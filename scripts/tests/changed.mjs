@@ -14,6 +14,7 @@ const COMMAND = { mention: /"bin", "quorate"|bin\/quorate"/, files: ["bin/quorat
 /** Tests that list the files they read, by the pattern of those files' paths. */
 const READERS = [
   [/\.md$/, "test/examples/documents.test.ts"],
+  [/\.md$/, "test/examples/line-length.test.ts"],
   [/\.md$/, "test/examples/snippets.slow.test.ts"],
   [/^src\//, "test/mutation/mutants.test.ts"],
   [/\.test\.\w+$/, "scripts/tests/suites.test.mjs"],
