@@ -32,12 +32,7 @@ export const CONTENTS = [
             "tasks",
             "workers",
             "task-limits",
-            "steps",
-            "workflow-state",
-            "workflow-lifecycle",
-            "checking-deploys",
             "managing-tasks",
-            "repair",
             "outages",
             "batches",
             "isolated",
@@ -51,11 +46,15 @@ export const CONTENTS = [
           ["Encryption keys", "docs/guide/encryption-keys.md"],
         ],
       },
+      {
+        label: "Workflows",
+        items: guides("steps", "workflow-state", "workflow-lifecycle", "checking-deploys", "repair"),
+      },
       { label: "Messaging", items: guides("queues", "topics") },
       { label: "Locks", items: guides("mutex", "read-write-lock", "multi-lock", "semaphore") },
       { label: "Coordination", items: guides("election", "group-membership", "barriers") },
       { label: "Keys and files", items: guides("kv", "kv-transactions", "watch", "sessions", "files") },
-      { label: "Shared state", items: guides("counters", "atomic-value", "ids", "rate-limiter") },
+      { label: "Shared state", items: guides("counters", "atomic-value", "ids", "rate-limiter", "replicas") },
       {
         label: "Distributed transactions",
         items: [
@@ -83,6 +82,7 @@ export const CONTENTS = [
         label: "Migrating",
         items: [
           ["From BullMQ", "docs/guide/migrating-from-bullmq.md"],
+          ["From Temporal or DBOS", "docs/guide/migrating-from-temporal-or-dbos.md"],
           ["From Redlock", "docs/guide/migrating-from-redlock.md"],
           ["From etcd", "docs/migrating-from-etcd.md"],
         ],

@@ -9,7 +9,7 @@ import { buildSidebar } from "../sidebar.mjs";
 
 export default defineConfig({
   title: "Quorate",
-  description: "Distributed locks, leader election, job queues and transactions for Node.js",
+  description: "Distributed locks, leader election, job queues, durable workflows and transactions for Node.js",
   srcDir: pagesDirectory,
   outDir: outputDirectory,
   head: [["link", { rel: "icon", href: "/logo.svg" }]],
