@@ -5,18 +5,21 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { basename, delimiter, dirname } from "node:path";
+import { basename, delimiter, dirname, join } from "node:path";
 import { type TestContext, test } from "node:test";
 import { type Call, caller } from "../dashboard/fixture.ts";
 import { blocksIn, read } from "../examples/page.ts";
 import { eventually } from "../support/eventually.ts";
+import { fromNpm } from "../support/install.ts";
 import { freePort } from "../support/ports.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing, type Program } from "../support/programs.ts";
 import { Application, installed, missingFor, type Running, WAIT } from "./application.ts";
 
 const CURL: Program = { name: "curl", package: "curl", probe: ["curl", "--version"] };
-const skip = missingFor(POSTGRES) || missing(CURL);
+const NODE_PACKAGE = `node-${process.platform}-${process.arch}`;
+const OLDEST_NODE = fromNpm("Node 22.12", ["--no-bin-links", `${NODE_PACKAGE}@22.12.0`]);
+const skip = missingFor(POSTGRES) || missing(CURL) || missing(OLDEST_NODE);
 const PROJECT = "print-service";
 const ENVIRONMENT = {
   PATH: dirname(process.execPath) + delimiter + process.env["PATH"],
@@ -26,7 +29,8 @@ const ENVIRONMENT = {
   npm_config_update_notifier: "false",
 };
 
-const blocks = blocksIn(read("docs/tutorial.md"));
+const tutorial = read("docs/tutorial.md");
+const blocks = blocksIn(tutorial);
 const unused = new Set(blocks.map(({ text }) => text));
 
 /** Returns the only block of the page that starts with `start`. */
@@ -43,12 +47,14 @@ async function interrupt({ child, ended }: Running): Promise<void> {
   await ended;
 }
 
-/** A reader who has installed the package and saved the three files. */
+/** A reader who has installed the package and saved the files. */
 class Reader {
-  /** Calls the API of the dashboard in web.mjs. */
+  /** Calls the API of the dashboard in web.ts. */
   readonly dashboard: Call;
   readonly #app: Application;
   readonly #ports: Readonly<Record<string, number>>;
+  /** What the reader types in place of `node`. */
+  node = "node";
 
   private constructor(app: Application, ports: Readonly<Record<string, number>>) {
     this.#app = app;
@@ -61,18 +67,25 @@ class Reader {
     const app = new Application(t);
     execFileSync("cp", ["-a", project, app.directory]);
     const reader = new Reader(app, { ...ports, 3000: await freePort() });
-    for (const file of ["store.mjs", "web.mjs", "worker.mjs"])
+    for (const file of ["store.ts", "web.ts", "worker.ts", "order.ts", "approve.ts"])
       app.write(`${PROJECT}/${file}`, reader.block(`// ${file}`));
+    app.write(`${PROJECT}/tsconfig.json`, reader.block("{"));
     return reader;
   }
 
   block(start: string): string {
-    return block(start).replace(/\b\d{4}\b/g, (number) => String(this.#ports[number] ?? number));
+    return block(start)
+      .replace(/\b\d{4}\b/g, (number) => String(this.#ports[number] ?? number))
+      .replace(/^node /gm, `${this.node} `);
   }
 
   replaceLastLine(line: string): void {
     assert.match(line, /^.+\n$/, "the change must be one line");
-    this.#app.edit(`${PROJECT}/store.mjs`, /.+\n$/, line);
+    this.#app.edit(`${PROJECT}/store.ts`, /.+\n$/, line);
+  }
+
+  async checkTypes(): Promise<void> {
+    assert.equal(await this.run(this.block("npx tsc")), "");
   }
 
   start(command: string): Running {
@@ -89,14 +102,14 @@ class Reader {
   }
 
   async startWeb(): Promise<Running> {
-    const web = this.start(this.block("node web.mjs"));
+    const web = this.start(this.block("node web.ts"));
     await web.prints(/\n/);
     assert.equal(web.output, this.block("Dashboard:"));
     return web;
   }
 
   async startWorker(): Promise<Running> {
-    const worker = this.start(this.block("node worker.mjs"));
+    const worker = this.start(this.block("node worker.ts"));
     await worker.prints(/\n/);
     assert.equal(worker.output, this.block("Worker 4711").replace("4711", String(worker.child.pid)));
     worker.output = "";
@@ -176,19 +189,43 @@ async function killPrintingWorker(reader: Reader, workers: readonly Running[]): 
   return survivor;
 }
 
+/** Step 5. `worker` is the one that has survived step 4. */
+async function killWorkflow(reader: Reader, worker: Running): Promise<void> {
+  worker.output = "";
+  const first = reader.start(reader.block("node order.ts"));
+  await first.prints(/\n/);
+  const withReceipt = (start: string): string =>
+    reader.block(start).replace("815", /\d+/.exec(first.output)?.[0] ?? "");
+  const waits = async (): Promise<void> => {
+    const task = await reader.dashboard("getTask", { type: "order", id: "order-1" });
+    const steps = task.steps.map(({ name, state }) => `${name}: ${state}`);
+    assert.deepEqual([task.state, ...steps], ["waiting", "charge: done", "approval: waiting"]);
+  };
+  await eventually("the order waits for its approval", waits, { ...WAIT, everyMs: 250 });
+  await interrupt(first);
+  assert.equal(first.output, withReceipt("Charged"));
+
+  for (const commands of [reader.block("node approve.ts"), reader.block("node order.ts")]) {
+    assert.equal(await reader.run(`exec 2>&1; ${commands}`), withReceipt("Printed"));
+    assert.equal(worker.output, reader.block("invoice:").replaceAll("invoice", "poster"));
+  }
+}
+
 async function stop(reader: Reader, web: Running, worker: Running): Promise<void> {
   assert.equal(web.output, reader.block("Dashboard:"));
   await interrupt(web);
   await interrupt(worker);
 }
 
-async function followSteps3And4(reader: Reader, whileRunning?: () => Promise<void>): Promise<void> {
+async function followSteps3To5(reader: Reader, whileRunning?: () => Promise<void>): Promise<void> {
   const web = await reader.startWeb();
   const workers = await Promise.all([reader.startWorker(), reader.startWorker()]);
   await printTwoDocuments(reader, workers);
   await queueBook(reader);
   await whileRunning?.();
-  await stop(reader, web, await killPrintingWorker(reader, workers));
+  const survivor = await killPrintingWorker(reader, workers);
+  await killWorkflow(reader, survivor);
+  await stop(reader, web, survivor);
 }
 
 async function install(t: TestContext): Promise<string> {
@@ -202,7 +239,19 @@ async function install(t: TestContext): Promise<string> {
 test("the tutorial works as written", { skip, concurrency: true }, async (t) => {
   const project = await install(t);
 
-  const embedded = t.test("embedded", async (t) => await followSteps3And4(await Reader.create(t, project)));
+  const embedded = t.test("embedded", async (t) => {
+    const reader = await Reader.create(t, project);
+    await reader.checkTypes();
+    await followSteps3To5(reader);
+  });
+
+  const oldestNode = t.test("embedded, on the oldest Node", async (t) => {
+    const reader = await Reader.create(t, project);
+    const flag = /^\| 22\.12 .*`node (\S+) web\.ts`/m.exec(tutorial)?.[1] ?? assert.fail("the page names no flag");
+    const node = join(OLDEST_NODE.directory, "node_modules", NODE_PACKAGE, "bin", "node");
+    reader.node = `${node} ${flag} --disable-warning=ExperimentalWarning`;
+    await followSteps3To5(reader);
+  });
 
   const hostKilled = t.test("embedded, if the killed worker hosts the directory", async (t) => {
     const reader = await Reader.create(t, project);
@@ -222,10 +271,11 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     const psql = `${server.program("psql")} -d ${server.connectionString}`;
     await reader.run(reader.block("sudo").replace("sudo -u postgres psql", psql));
     reader.replaceLastLine(reader.block('export const q = await (await import("quorate/postgres"))'));
-    await followSteps3And4(reader);
+    await reader.checkTypes();
+    await followSteps3To5(reader);
     assert.equal(
       await reader.run("ls"),
-      "node_modules\npackage-lock.json\npackage.json\nstore.mjs\nweb.mjs\nworker.mjs\n",
+      "approve.ts\nnode_modules\norder.ts\npackage-lock.json\npackage.json\nstore.ts\ntsconfig.json\nweb.ts\nworker.ts\n",
     );
   });
 
@@ -235,7 +285,8 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     const dev = reader.start(`${reader.block("npx quorate dev").trim()} --base-port ${base} --dashboard-port 0`);
     await dev.prints(/^Ready/m);
     reader.replaceLastLine(reader.block("export const q = await quorate.connect"));
-    await followSteps3And4(reader, async () => {
+    await reader.checkTypes();
+    await followSteps3To5(reader, async () => {
       assert.equal((await reader.dashboard("getCluster", {})).members.length, 3);
       process.kill(Number(execFileSync("pgrep", ["-f", `listen-client-urls=http://127.0.0.1:${base} `])), "SIGKILL");
       await dev.prints(/m1 has restarted/);
@@ -243,7 +294,7 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     await interrupt(dev);
   });
 
-  await Promise.all([embedded, hostKilled, postgres, cluster]);
+  await Promise.all([embedded, oldestNode, hostKilled, postgres, cluster]);
   // The test needs neither a clone nor Docker.
   const notRun = [...unused].map((text) => text.split(" ", 2).join(" "));
   assert.deepEqual(notRun, ["(cd /path/to/quorate", "docker run"], "only these blocks may be left out");

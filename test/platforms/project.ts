@@ -8,15 +8,17 @@ import { blocksIn, read } from "../examples/page.ts";
 /** @param installed a project's `node_modules/quorate` */
 export async function createProject(directory: string, installed: string): Promise<void> {
   await cp(join(import.meta.dirname, "app"), directory, { recursive: true });
-  await writeFile(join(directory, "package.json"), JSON.stringify({ dependencies: { quorate: "*" } }));
+  const dependencies = { quorate: "*" };
+  await writeFile(join(directory, "package.json"), JSON.stringify({ dependencies }));
   for (const source of withDependencies(installed)) {
     const target = join(directory, "node_modules", relative(dirname(installed), source));
     await cp(source, target, { recursive: true, dereference: true });
   }
 
   await mkdir(join(directory, "tutorial"));
+  await writeFile(join(directory, "tutorial", "package.json"), JSON.stringify({ type: "module", dependencies }));
   const blocks = blocksIn(read("docs/tutorial.md"));
-  for (const file of ["store.mjs", "web.mjs", "worker.mjs"]) {
+  for (const file of ["store.ts", "web.ts", "worker.ts"]) {
     const block = blocks.find(({ text }) => text.startsWith(`// ${file}\n`));
     assert.ok(block !== undefined, `no block of docs/tutorial.md starts with // ${file}`);
     await writeFile(join(directory, "tutorial", file), block.text);

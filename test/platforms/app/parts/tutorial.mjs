@@ -1,4 +1,4 @@
-// Steps 3 and 4 of docs/tutorial.md, with the page's three files on another port.
+// Steps 3 and 4 of docs/tutorial.md, with the files of step 2 on another port.
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { Running } from "../processes.mjs";
@@ -21,9 +21,9 @@ async function listedWorkers() {
   return new Set(rows.map(({ pid }) => pid));
 }
 
-const web = new Running(["web.mjs"]);
+const web = new Running(["web.ts"]);
 await web.prints(/^Dashboard:/m);
-const workers = [new Running(["worker.mjs"]), new Running(["worker.mjs"])];
+const workers = [new Running(["worker.ts"]), new Running(["worker.ts"])];
 for (const worker of workers) await worker.prints(/^Worker \d+ is ready$/m);
 assert.match(await textOf("/dashboard/"), /<html/);
 await eventually(async () => assert.deepEqual(await listedWorkers(), new Set(workers.map(({ child }) => child.pid))));
