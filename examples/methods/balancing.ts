@@ -1,5 +1,6 @@
 // Balances requests over three servers (processes/server.ts) in the client, and kills one.
 import { connect, serviceFetch } from "quorate";
+import { checkEqual } from "./support/check.ts";
 import { startStore } from "./support/cluster.ts";
 import { Demo, kill } from "./support/demo.ts";
 import { sendRequests } from "./support/requests.ts";
@@ -11,8 +12,10 @@ for (const id of ["a", "b"]) await demo.start("server", url, id);
 const c = await demo.start("server", url, "c");
 
 await using call = serviceFetch(q.services, { policy: "roundRobin" });
-console.log(await sendRequests(() => call("http://web/")));
+await sendRequests(() => call("http://web/"), ["a", "b", "c"]);
 
 await kill(c);
-console.log(`killed c; the registry still lists ${(await q.services.instances("web")).map(({ id }) => id).join(", ")}`);
-console.log(await sendRequests(() => call("http://web/")));
+const listed = (await q.services.instances("web")).map(({ id }) => id);
+console.log(`killed c; the registry still lists ${listed.join(", ")}`);
+checkEqual("the registered servers", listed, ["a", "b", "c"]);
+await sendRequests(() => call("http://web/"), ["a", "b"]);

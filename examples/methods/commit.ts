@@ -1,6 +1,7 @@
 // Kills a transaction's coordinator (processes/coordinator.ts) after it has decided to commit. Its own store is "eu".
 import { setTimeout } from "node:timers/promises";
 import { connect, type Quorate, storeParticipant } from "quorate";
+import { checkEqual } from "./support/check.ts";
 import { startStore } from "./support/cluster.ts";
 import { Demo, kill } from "./support/demo.ts";
 import { until } from "./support/until.ts";
@@ -19,18 +20,25 @@ for (const [key, protocol, losesRegion] of [
   await kill(await demo.start("coordinator", protocol, key, euStore.url, usStore.url, asiaStore.url));
   if (losesRegion) await kill(euStore.process);
   console.log(`${protocol.toUpperCase()}: killed the coordinator${losesRegion ? " and its store, eu" : ""}`);
-  console.log("  after the crash:  ", await states(key, { us, asia }));
+  await show("after the crash", key, { us, asia }, "in doubt");
 
   // Any process that registers the participants recovers their transactions.
   eu.transactions.use(storeParticipant("us", us.kv), storeParticipant("asia", asia.kv));
   if (losesRegion) {
     // 2PC cannot finish, however long it waits. 15 s is more than it needed above.
     await (protocol === "2pc" ? setTimeout(15_000) : recovered(key, { us, asia }));
-    console.log("  while eu is down: ", await states(key, { us, asia }));
+    await show("while eu is down", key, { us, asia }, protocol === "2pc" ? "in doubt" : "committed");
     await euStore.restart();
   }
   await recovered(key, { us, asia, eu });
-  console.log(losesRegion ? "  after eu restarts:" : "  after recovery:   ", await states(key, { us, asia, eu }));
+  await show(losesRegion ? "after eu restarts" : "after recovery", key, { us, asia, eu }, "committed");
+}
+
+async function show(when: string, key: string, regions: Record<string, Quorate>, expected: string): Promise<void> {
+  const found = await states(key, regions);
+  console.log(`  ${`${when}:`.padEnd(19)}${found}`);
+  const names = Object.keys(regions);
+  checkEqual(`the transaction ${when}`, found, names.map((name) => `${name} ${expected}`).join(", "));
 }
 
 async function states(key: string, regions: Record<string, Quorate>): Promise<string> {

@@ -33,12 +33,12 @@ if (hasNginx) {
     await once(nginx, "exit");
   });
   await until("nginx to start", async () => (await send()).text());
-  console.log("  through nginx:", await sendRequests(send));
+  await sendRequests(send, ["a", "b"], "  through nginx: ");
 }
 
 await kill(b);
 console.log("killed b; its registration expires within 10 s");
-if (hasNginx) console.log("  through nginx:", await sendRequests(send));
+if (hasNginx) await sendRequests(send, ["a"], "  through nginx: ");
 await printUpstreams("a");
 
 await demo.start("server", url, "c");
@@ -48,7 +48,7 @@ if (hasNginx) {
   // In production, `quorate template --exec "nginx -s reload"` does this after every change.
   execFileSync("nginx", [...flags, "-s", "reload"], { stdio: "pipe" });
   await until("nginx to reload", async () => (await (await send()).text()) === "c");
-  console.log("  through nginx:", await sendRequests(send));
+  await sendRequests(send, ["a", "c"], "  through nginx: ");
 }
 
 async function printUpstreams(expected: string): Promise<void> {

@@ -1,11 +1,8 @@
 /** Runs each command of docs/methods.md, and compares its output with the block that follows it. */
 import assert from "node:assert/strict";
-import { globSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
-import { basename, join } from "node:path";
 import { describe, test } from "node:test";
-import { missing, NGINX, output } from "../support/programs.ts";
-import { blocksIn, read, root } from "./page.ts";
+import { DEMOS, missingFor, runDemo } from "./methods-run.ts";
+import { blocksIn, read } from "./page.ts";
 
 const blocks = blocksIn(read("docs/methods.md"));
 const shown = new Map(
@@ -14,35 +11,20 @@ const shown = new Map(
   ),
 );
 
-async function run(name: string, variables: Record<string, string> = {}): Promise<string> {
-  const TMPDIR = mkdtempSync(join(tmpdir(), "methods-"));
-  // A demonstration must ignore the settings for the user's own cluster.
-  const env = { TMPDIR, FORCE_COLOR: "0", QUORATE_ENDPOINTS: "not a URL", ...variables };
-  try {
-    const printed = await output(
-      process.execPath,
-      [join(root, "scripts/setup.mjs"), "scripts/example.mjs", `methods/${name}`],
-      {
-        env,
-        timeoutMs: 600_000,
-      },
-    );
-    assert.deepEqual(readdirSync(TMPDIR), [], "the demonstration left files behind");
-    return printed;
-  } finally {
-    rmSync(TMPDIR, { recursive: true, force: true });
-  }
+async function run(name: string, variables?: Record<string, string>): Promise<string> {
+  const { code, stdout, stderr } = await runDemo(name, variables);
+  assert.equal(code, 0, `exit code ${code}\n${stdout}\n${stderr}`);
+  return stdout;
 }
 
 test("the page has a command for each demonstration", () => {
-  const names = globSync("examples/methods/*.ts", { cwd: root }).map((file) => basename(file, ".ts"));
-  assert.deepEqual(new Set(shown.keys()), new Set(names));
+  assert.deepEqual(new Set(shown.keys()), new Set(DEMOS));
 });
 
 // The demonstrations mostly wait for sessions to expire.
 describe("the output is as shown", { concurrency: 2 }, () => {
   for (const [name, expected] of shown) {
-    test(name, { skip: name === "nginx" && missing(NGINX) }, async () => assert.equal(await run(name), expected));
+    test(name, { skip: missingFor(name) }, async () => assert.equal(await run(name), expected));
   }
 
   test("without nginx", async () => {
@@ -52,4 +34,10 @@ describe("the output is as shown", { concurrency: 2 }, () => {
       notice + shown.get("nginx")?.replace(/^ +through nginx.*\n/gm, ""),
     );
   });
+});
+
+test("without Redis, its demonstration fails and names the remedy", async () => {
+  const { code, stdout, stderr } = await runDemo("redis", { PATH: import.meta.dirname });
+  assert.deepEqual({ code, stdout }, { code: 1, stdout: "" });
+  assert.match(stderr, /^redis-server is not on the PATH: .*apt-get install redis-server/);
 });

@@ -12,13 +12,21 @@ export class Demo implements AsyncDisposable {
   readonly directory: string = mkdtempSync(join(tmpdir(), "quorate-demo-"));
   readonly #cleanups: (() => Promise<void>)[] = [];
   #closing: Promise<void> | undefined;
+  #isExiting = false;
+  readonly #handlers = Object.entries({
+    SIGINT: () => this.#exit(130),
+    SIGTERM: () => this.#exit(143),
+    uncaughtException: (error: unknown) => {
+      if (!this.#isExiting) console.error(error);
+      this.#exit(1);
+    },
+  });
 
   constructor() {
-    process.on("SIGINT", () => this.#exit(130));
-    process.on("SIGTERM", () => this.#exit(143));
+    for (const [event, handler] of this.#handlers) process.on(event, handler);
   }
 
-  /** Starts a program. If it exits before it is stopped, the demonstration fails with the program's error output. */
+  /** Starts a program. If it exits before it is stopped, the demonstration fails with the program's output. */
   spawn(
     file: string,
     args: readonly string[],
@@ -30,13 +38,14 @@ export class Demo implements AsyncDisposable {
     const NODE_COMPILE_CACHE = join(root, "node_modules/.cache/compiled");
     const child = spawn(file, args, {
       env: { NODE_COMPILE_CACHE, ...Object.fromEntries(inherited), ...variables },
-      stdio: ["ignore", "ignore", "pipe", file === process.execPath ? "ipc" : "ignore"],
+      stdio: ["ignore", "pipe", "pipe", file === process.execPath ? "ipc" : "ignore"],
     });
-    let errors = "";
-    child.stderr?.on("data", (chunk: Buffer) => (errors += chunk.toString()));
+    let output = "";
+    for (const stream of [child.stdout, child.stderr])
+      stream?.on("data", (chunk: Buffer) => (output += chunk.toString()));
     child.on("close", (code, signal) => {
       if (child.killed || this.#closing !== undefined) return;
-      console.error(`${file} ${args.join(" ")} exited with ${signal ?? code}\n${errors}`);
+      console.error(`${file} ${args.join(" ")} exited with ${signal ?? code}\n${output}`);
       this.#exit(1);
     });
     this.#cleanups.push(async () => {
@@ -64,11 +73,13 @@ export class Demo implements AsyncDisposable {
   async #close(): Promise<void> {
     while (this.#cleanups.length > 0) await this.#cleanups.pop()?.();
     rmSync(this.directory, { recursive: true, force: true, maxRetries: 5 });
+    // A later demonstration in this process must be able to clean up before it exits.
+    if (!this.#isExiting) for (const [event, handler] of this.#handlers) process.off(event, handler);
   }
 
   #exit(code: number): void {
-    // Calls in flight fail as their servers stop, which must not interrupt the cleanup.
-    process.on("uncaughtException", () => undefined);
+    // Calls in flight fail as their servers stop, which is not worth reporting.
+    this.#isExiting = true;
     void this[Symbol.asyncDispose]().finally(() => process.exit(code));
   }
 }
