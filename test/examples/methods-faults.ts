@@ -1,0 +1,131 @@
+/** One-line bugs in the library, each of which a command of docs/methods.md must report as a wrong result. */
+import type { Patch } from "../mutation/mutant.ts";
+
+export interface Fault {
+  readonly name: string;
+  /** The program in examples/methods. */
+  readonly demo: string;
+  readonly patches: readonly Patch[];
+  /** Matches the wrong result that it reports, so that a failure with another cause does not count. */
+  readonly error: RegExp;
+}
+
+function fault(demo: string, name: string, error: RegExp, file: string, text: string, replacement: string): Fault {
+  return { name, demo, patches: [{ file: `src/${file}`, text, replacement }], error };
+}
+
+const RING_DEPENDS_ON_SIZE = [
+  "client/placement/ring.ts",
+  "hashUint32(n, idHash)",
+  "hashUint32(n, idHash + nodes.length)",
+] as const;
+
+export const FAULTS: readonly Fault[] = [
+  fault(
+    "consensus",
+    "add-retried-blindly",
+    /^the counter: got 201, expected 200$/,
+    "client/session/exactly-once-writer.ts",
+    "if (this.#isOwnMarker(kv, marker, before)) return kv.modRevision;",
+    "",
+  ),
+  fault(
+    "election",
+    "earliest-candidate-outranks-highest",
+    /^the leader by highest number: got '3', expected '7'$/,
+    "client/coordination/ranked-election.ts",
+    "b.number - a.number || a.kv.createRevision",
+    "a.kv.createRevision",
+  ),
+  fault(
+    "locks",
+    "holder-trusts-a-timer",
+    /^the holder did not notice that its lock had expired$/,
+    "client/coordination/hold-state.ts",
+    "return this.#source.lease.check() && this.#createReason === null;",
+    "return this.#createReason === null;",
+  ),
+  {
+    name: "guard-not-checked",
+    demo: "locks",
+    patches: [
+      { file: "src/client/coordination/guard.ts", text: "if (!canGuard(hold)) hold.assertHeld();", replacement: ";" },
+      { file: "src/client/coordination/guard.ts", text: "{ compare, success,", replacement: "{ compare: [], success," },
+    ],
+    error: /^the guarded key: got 'paid by one'/,
+  },
+  fault(
+    "redis",
+    "held-lock-granted",
+    /^the lock was granted again while its holder is alive$/,
+    "client/backends/redis/scripts/lock.ts",
+    "if not holder and not handOver() then",
+    "if not handOver() then",
+  ),
+  fault(
+    "redis",
+    "ttl-taken-for-seconds",
+    /^the dead holder kept the lock for 30 s$/,
+    "client/backends/redis/index.ts",
+    "Math.ceil(options.sessionTtlMs ?? DEFAULT_TTL_MS)",
+    "1_000 * Math.ceil(options.sessionTtlMs ?? DEFAULT_TTL_MS)",
+  ),
+  fault(
+    "consistency",
+    "session-forgets-its-writes",
+    /^the reads at the level "read your writes": got \[ 'old', 'old' \]/,
+    "client/connection/remote/consistency.ts",
+    "return freshness.seen;",
+    "return 0;",
+  ),
+  fault(
+    "replicas",
+    "merge-keeps-one-value",
+    /^the shop's prices: got \[ 5 \], expected \[ 4, 5 \]$/,
+    "replica/map-record.ts",
+    "...survivors(b, a)].sort(inOrder)",
+    "...survivors(b, a)].sort(inOrder).slice(-1)",
+  ),
+  fault(
+    "commit",
+    "commit-drops-writes",
+    /^the transaction after recovery: got 'us aborted, asia aborted, eu /,
+    "client/transactions/store/store-participant.ts",
+    "[...writes, ...releaseOps(transaction, record)]",
+    "releaseOps(transaction, record)",
+  ),
+  fault("hashing", "smaller-ring-moves-all-points", /^the servers that lost keys: /, ...RING_DEPENDS_ON_SIZE),
+  fault("growth", "larger-ring-moves-all-points", /^the servers that gained keys: /, ...RING_DEPENDS_ON_SIZE),
+  fault(
+    "growth",
+    "first-worker-claims-the-backlog",
+    /^worker 2 got no task from the backlog/,
+    "client/work/queue/delivery/adaptive-prefetch.ts",
+    "Math.min(max, concurrency * (1 + ahead))",
+    "max",
+  ),
+  fault(
+    "balancing",
+    "request-not-retried",
+    /^failed requests: got [1-9]/,
+    "client/discovery/registry/call-policy.ts",
+    "DEFAULT_ATTEMPTS = 3;",
+    "DEFAULT_ATTEMPTS = 1;",
+  ),
+  fault(
+    "nginx",
+    "proxy-does-not-retry",
+    /^failed requests: got [1-9]/,
+    "cli/template/compile.ts",
+    "eta.render(render, functions, { filepath })",
+    'eta.render(render, functions, { filepath }).replace("proxy_pass", "proxy_next_upstream off; proxy_pass")',
+  ),
+  fault(
+    "tasks",
+    "stored-steps-ignored",
+    /^the report's steps: got 'fetch by worker 2, /,
+    "client/work/tasks/steps/step-log.ts",
+    "filter(({ run }) => run === this.run)",
+    "filter(({ run }) => run !== this.run)",
+  ),
+];
