@@ -234,7 +234,9 @@ function addStatus(task: Command, terminal: Terminal): void {
   );
   setHelp(
     command,
-    "Print a task's state (blocked, waiting, running, done, failed or cancelled), its attempts, what it waits for, and its progress, result or error. Table and JSON output add its stage and key, and the worker and start time of a running task.",
+    "Print a task's state (blocked, waiting, running, done, failed or cancelled), " +
+      "its attempts, what it waits for, and its progress, result or error. " +
+      "Table and JSON output add its stage and key, and the worker and start time of a running task.",
     ["quorate task status resize 17", "quorate task status resize 17 --details"],
   );
   addClientOptions(command).action((type: string, id: string, { details }: { readonly details?: boolean }) =>

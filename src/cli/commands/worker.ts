@@ -52,7 +52,10 @@ export function addWorker(program: Command, terminal: Terminal): void {
     .option("--api-host <address>", "address for --api-port; use 0.0.0.0 in a container (default: 127.0.0.1)");
   setHelp(
     command,
-    'Run tasks and workflows with the handlers in a file. Failed attempts are logged to standard error. On SIGTERM or Ctrl-C, the worker stops taking tasks and waits for the running ones. Tasks that exceed --drain-timeout are returned to the queue, but a last attempt can fail unless its task type has onShutdown: "requeue".',
+    "Run tasks and workflows with the handlers in a file. Failed attempts are logged to standard error. " +
+      "On SIGTERM or Ctrl-C, the worker stops taking tasks and waits for the running ones. " +
+      "Tasks that exceed --drain-timeout are returned to the queue, " +
+      'but a last attempt can fail unless its task type has onShutdown: "requeue".',
     ["quorate worker handlers.ts --concurrency 8", "quorate worker handlers.js --schedules"],
   );
   addClientOptions(command).action(async (file: string, flags: WorkerFlags) => {
