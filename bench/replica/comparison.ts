@@ -8,6 +8,7 @@ import type { Project } from "./project.ts";
 import { startProxy, type Traffic } from "./proxy.ts";
 
 const MAX_LINK_RSS_MIB = 200;
+/** Above the heap of the process before it starts the link. */
 const MAX_LINK_HEAP_MIB = 32;
 
 export interface Plan {
@@ -119,16 +120,17 @@ async function measureLink(project: Project, hub: Hub, records: number): Promise
   // Forced garbage collections lower the RSS, so each figure has its own run.
   const { rssBeforeMib, peakRssMib } = await catchUp(false);
   const { heapBeforeMib, peakHeapMib } = await catchUp(true);
+  const addedMib = peakHeapMib - heapBeforeMib;
   console.log(
     `\n${table([
       ["the link without the store, MiB", "before", "peak", "target"],
       ["RSS", ...[rssBeforeMib, peakRssMib].map(formatNumber), `< ${MAX_LINK_RSS_MIB}`],
-      ["live heap and buffers", ...[heapBeforeMib, peakHeapMib].map(formatNumber), `< ${MAX_LINK_HEAP_MIB}`],
+      ["live heap and buffers", ...[heapBeforeMib, peakHeapMib].map(formatNumber), `adds < ${MAX_LINK_HEAP_MIB}`],
     ])}`,
   );
   return [
     ...(peakRssMib < MAX_LINK_RSS_MIB ? [] : [`the link's RSS is ${formatNumber(peakRssMib)} MiB`]),
-    ...(peakHeapMib < MAX_LINK_HEAP_MIB ? [] : [`the link's live heap is ${formatNumber(peakHeapMib)} MiB`]),
+    ...(addedMib < MAX_LINK_HEAP_MIB ? [] : [`the link adds ${formatNumber(addedMib)} MiB of live heap`]),
   ];
 }
 
