@@ -1,7 +1,7 @@
 /** Reads and writes the keys of one replica in one store. All access goes through the public key-value API. */
 import type { CallOptions, ReadOptions } from "../client/connection/store.ts";
 import { bytes } from "../client/kv/codec.ts";
-import { get, getAll, put, remove } from "../client/kv/conditions.ts";
+import { get, getAll, type Operation, type OperationResult, put, remove } from "../client/kv/conditions.ts";
 import type { Entry } from "../client/kv/entry.ts";
 import type { Kv } from "../client/kv/kv.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
@@ -47,6 +47,14 @@ export function tokenIn(entry: Entry<Uint8Array> | null): Token {
   return { value: entry === null ? "" : byteString(entry.bytes()), revision: entry?.revision ?? 0 };
 }
 
+function readOf(path: ByteString): Operation<Uint8Array> {
+  return getAll({ prefix: bytesOf(`${path}\0`) });
+}
+
+function versionsIn(result: OperationResult<Uint8Array>): Version[] {
+  return result.did === "range" ? result.entries.map(versionIn) : [];
+}
+
 export class Site {
   readonly prefix: ByteString;
   /** The keys under `prefix`. */
@@ -59,12 +67,24 @@ export class Site {
 
   /** Returns the versions of each path, in one request. */
   async read(paths: readonly ByteString[], options: ReadOptions): Promise<Version[][]> {
-    const reads = paths.map((path) => getAll({ prefix: bytesOf(`${path}\0`) }));
     const { results } = await this.kv
       .if()
-      .then(...reads)
+      .then(...paths.map(readOf))
       .commit(options);
-    return results.map((result) => (result.did === "range" ? result.entries.map(versionIn) : []));
+    return results.map(versionsIn);
+  }
+
+  /** Like `read`, and returns the token's value at the same revision. */
+  async readWithToken(
+    paths: readonly ByteString[],
+    options: CallOptions,
+  ): Promise<{ readonly versions: Version[][]; readonly token: ByteString }> {
+    const { results } = await this.kv
+      .if()
+      .then(get(TOKEN), ...paths.map(readOf))
+      .commit(options);
+    const [first, ...others] = results;
+    return { versions: others.map(versionsIn), token: tokenIn(first?.did === "get" ? first.entry : null).value };
   }
 
   /** Also returns the store's revision at the read. */
@@ -75,19 +95,23 @@ export class Site {
 
   /**
    * Applies replacements atomically. Their conditions keep each key at version 1, which shows that nothing has overwritten it.
-   * @returns the revision, or null if another write has meanwhile stored or deleted one of the versions
+   * @returns the new token's value, or null if another write has meanwhile stored or deleted one of the versions
    */
-  async replace(replacements: readonly Replacement[], options: CallOptions): Promise<number | null> {
+  async replace(
+    replacements: readonly Replacement[],
+    options: CallOptions,
+  ): Promise<{ readonly token: ByteString } | null> {
+    const token = this.newId();
     const conditions = replacements.map(({ version, isStored }) => ({ key: bytesOf(version.key), exists: isStored }));
     const writes = replacements.flatMap(({ version, isStored, replaces }) => [
       ...(isStored ? [] : [put(bytesOf(version.key), bytesOf(version.value))]),
       ...replaces.map((key) => remove(bytesOf(key))),
     ]);
-    const { succeeded, revision } = await this.kv
+    const { succeeded } = await this.kv
       .if(...conditions)
-      .then(...writes, put(TOKEN, bytesOf(this.newId())))
+      .then(...writes, put(TOKEN, bytesOf(token)))
       .commit(options);
-    return succeeded ? revision : null;
+    return succeeded ? { token } : null;
   }
 
   /**

@@ -19,8 +19,11 @@ interface Listed {
   /** The keys of its versions, joined. */
   keys: ByteString;
   bytes: number;
-  /** Whether another program has written to a version, so that its key proves nothing. */
-  isOverwritten: boolean;
+  /**
+   * Whether its keys prove nothing: another program has overwritten a version, or a restore could remove one before the
+   * watch delivers it.
+   */
+  mustBeRead: boolean;
 }
 
 interface Difference {
@@ -69,8 +72,7 @@ async function* differences(local: LinkEnd, remote: LinkEnd, counted: { records:
     const { path } = first;
     const [here, there] = [ours, theirs].map((each) => (each?.path === path ? each : undefined));
     counted.records += 1;
-    if (here?.keys !== there?.keys || here?.isOverwritten || there?.isOverwritten)
-      yield { path, local: here, remote: there };
+    if (here?.keys !== there?.keys || here?.mustBeRead || there?.mustBeRead) yield { path, local: here, remote: there };
     if (here !== undefined) ours = (await locals.next()).value;
     if (there !== undefined) theirs = (await remotes.next()).value;
   }
@@ -89,7 +91,7 @@ async function* list(end: LinkEnd): AsyncGenerator<Listed, undefined> {
       Array.fromAsync(end.site.kv.range(keys, { ...call, keysOnly: true, limit: PAGE_SIZE, pageSize: PAGE_SIZE })),
     );
     isLast = page.length < PAGE_SIZE;
-    for (const { keyBytes, version } of page) {
+    for (const { keyBytes, version, revision } of page) {
       const key = byteString(keyBytes);
       const parsed = parseKey(key);
       from = `${key}\0`;
@@ -98,10 +100,10 @@ async function* list(end: LinkEnd): AsyncGenerator<Listed, undefined> {
         continue;
       }
       if (current !== undefined && current.path !== parsed.path) yield current;
-      if (current?.path !== parsed.path) current = { path: parsed.path, keys: "", bytes: 0, isOverwritten: false };
+      if (current?.path !== parsed.path) current = { path: parsed.path, keys: "", bytes: 0, mustBeRead: false };
       current.keys += key;
       current.bytes += key.length + parsed.bytes;
-      current.isOverwritten ||= version > 1;
+      current.mustBeRead ||= version > 1 || revision > end.tokens.startRevision;
     }
   }
   if (current !== undefined) yield current;

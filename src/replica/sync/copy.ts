@@ -1,7 +1,6 @@
 /** Merges versions from one store into the other. Doing so twice, late or in any order has the same result. */
 import { Backoff } from "../../client/connection/backoff.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { QuorateError } from "../../errors.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { COUNTER_RECORD } from "../counter-record.ts";
 import {
@@ -38,7 +37,7 @@ interface Merge extends Replacement {
 export async function read(end: LinkEnd, paths: readonly ByteString[]): Promise<Version[][]> {
   if (paths.length === 0) return [];
   try {
-    return await end.request((call) => end.site.read(paths, call));
+    return (await end.request((call) => end.tokens.track(() => end.site.readWithToken(paths, call)))).versions;
   } catch (error) {
     if (paths.length === 1 || !isTooLarge(error)) throw error;
     const [first, second] = halves(paths);
@@ -115,9 +114,8 @@ function costOf({ version, replaces }: Replacement): Cost {
 /** Returns the merges that another write has overtaken. */
 async function write(target: LinkEnd, merges: readonly Merge[]): Promise<readonly Merge[]> {
   try {
-    const revision = await target.request((call) => target.site.replace(merges, call));
-    if (revision === null) return merges;
-    target.writtenAt = Math.max(target.writtenAt, revision);
+    const written = await target.request((call) => target.tokens.track(() => target.site.replace(merges, call)));
+    if (written === null) return merges;
   } catch (error) {
     const isOfOneRecord = isTooLarge(error) || hasCode(error, "INVALID_ARGUMENT");
     if (isOfOneRecord && merges.length > 1) {
@@ -127,7 +125,7 @@ async function write(target: LinkEnd, merges: readonly Merge[]): Promise<readonl
     // A store that is full or read-only must not stop the copies in the other direction.
     if (!isOfOneRecord && !hasCode(error, "NO_SPACE", "DISK_FULL", "PERMISSION_DENIED")) throw error;
     const record = target.site.describe(merges[0]?.incoming.path ?? "");
-    target.run.onSkipped(inContext(`cannot store ${record}`, error as QuorateError), merges.length);
+    target.run.onSkipped(inContext(`cannot store ${record}`, error), merges.length);
   }
   return [];
 }

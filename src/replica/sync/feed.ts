@@ -1,14 +1,9 @@
-/**
- * Watches one store, and copies its new versions to the other.
- *
- * Every write replaces the store's token, and its event carries the previous one. The events therefore form a chain, which
- * breaks if the store is wiped or restored. Reading the token shows whether the watch has delivered everything.
- */
+/** Watches one store, and copies its new versions to the other. Reading the token shows whether the watch has delivered everything. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { parseKey, TOKEN, type Version } from "../layout.ts";
-import { type Token, tokenIn, versionIn } from "../site.ts";
+import { tokenIn, versionIn } from "../site.ts";
 import { inBatches } from "./batches.ts";
 import { copy, type Incoming } from "./copy.ts";
 import { inContext, type LinkEnd } from "./link-end.ts";
@@ -20,9 +15,6 @@ const VERSION_BYTES = 256;
 export class Feed {
   readonly #source: LinkEnd;
   readonly #target: LinkEnd;
-  readonly #from: number;
-  /** The last token that the watch has delivered. */
-  #token: Token;
   #buffer = new Map<ByteString, Version[]>();
   #bufferedBytes = 0;
   /** The number of versions that have entered the buffer, and of those that have been copied. */
@@ -33,14 +25,14 @@ export class Feed {
   /** Returns a feed of the changes after this call. */
   static async open(source: LinkEnd, target: LinkEnd): Promise<Feed> {
     const token = await source.request((call) => source.site.token(call));
-    return new Feed(source, target, token, token.readAt + 1);
+    source.tokens.last = token;
+    source.tokens.startRevision = token.readAt;
+    return new Feed(source, target);
   }
 
-  private constructor(source: LinkEnd, target: LinkEnd, token: Token, from: number) {
+  private constructor(source: LinkEnd, target: LinkEnd) {
     this.#source = source;
     this.#target = target;
-    this.#token = token;
-    this.#from = from;
   }
 
   /** Ends only with an error. `COMPACTED` means that changes may have been missed. */
@@ -50,16 +42,33 @@ export class Feed {
 
   /** Resolves once the writes that the source acknowledged before this call are in the target. */
   async flush(): Promise<void> {
+    await this.#awaitWatch();
+    for (const received = this.#received; this.#copied < received; ) await this.#nextChange();
+  }
+
+  /**
+   * Checks that the source still has what the link has read and written there. Call it after both feeds have flushed.
+   * @throws QuorateError `COMPACTED`
+   */
+  async confirm(): Promise<void> {
+    const { unconfirmed } = this.#source.tokens;
+    const expected = Array.from(unconfirmed);
+    if (expected.length === 0) return;
+    await this.#awaitWatch();
+    if (expected.some((token) => unconfirmed.has(token))) throw this.#historyChanged();
+  }
+
+  /** Resolves once the watch has delivered the writes that the source acknowledged before this call. */
+  async #awaitWatch(): Promise<void> {
     const source = this.#source;
-    const [known, writtenAt] = [this.#token, source.writtenAt];
+    const known = source.tokens.last;
     const { value, revision } = await source.request((call) => source.site.token(call));
     const isReplaced = revision === known.revision && value !== known.value;
-    if (isReplaced || revision < Math.max(known.revision, writtenAt)) throw this.#historyChanged();
-    while (this.#token.revision < revision) {
+    if (isReplaced || revision < known.revision) throw this.#historyChanged();
+    while (source.tokens.last.revision < revision) {
       // The source is to blame for a wait only while the feed is reading its watch.
       await (this.#isFull ? this.#nextChange() : source.request(() => this.#nextChange()));
     }
-    for (const received = this.#received; this.#copied < received; ) await this.#nextChange();
   }
 
   get #isFull(): boolean {
@@ -67,13 +76,17 @@ export class Feed {
   }
 
   async #receive(): Promise<never> {
-    const { site, run, name } = this.#source;
-    const options = { signal: run.ctx.signal, from: this.#from, previous: true, without: ["delete"] } as const;
+    const { site, run, name, tokens } = this.#source;
+    const options = {
+      signal: run.ctx.signal,
+      from: tokens.startRevision + 1,
+      previous: true,
+      without: ["delete"],
+    } as const;
     try {
       for await (const { entry, previous, keyBytes } of site.kv.watch({ prefix: "" }, options)) {
         if (byteString(keyBytes) === TOKEN) {
-          if (tokenIn(previous).value !== this.#token.value) throw this.#historyChanged();
-          this.#token = tokenIn(entry);
+          if (!tokens.extend(tokenIn(previous), tokenIn(entry))) throw this.#historyChanged();
         } else if (entry !== null) this.#add(versionIn(entry));
         this.#notify();
         while (this.#isFull) await this.#nextChange();

@@ -5,6 +5,7 @@ import { OperationContext } from "../../client/context/operation-context.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import type { Site } from "../site.ts";
+import { TokenChain } from "./token-chain.ts";
 
 /** A wait of this length is reported, but continues. */
 export const STALL_MS = 10_000;
@@ -39,8 +40,7 @@ export class LinkEnd {
   readonly site: Site;
   readonly run: LinkRun;
   readonly name: "the local store" | "the remote store";
-  /** The revision of the link's last write here. */
-  writtenAt = 0;
+  readonly tokens: TokenChain = new TokenChain();
   /** Versions that the link has copied here unchanged. The watch need not send them back. */
   readonly #echoes = new Set<ByteString>();
 

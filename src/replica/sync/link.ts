@@ -212,11 +212,7 @@ export class ReplicaLink implements AsyncDisposable {
           compareAt = this.#clock.now() + COMPARE_MS;
         }
         const time = this.#clock.wallClock();
-        await this.#reportAfter(
-          MAX_LAG_MS,
-          "has been behind the writes",
-          Promise.all(feeds.map((feed) => feed.flush())),
-        );
+        await this.#reportAfter(MAX_LAG_MS, "has been behind the writes", flush(feeds));
         this.#retries.reset();
         if (state.skipped === null) {
           retries.reset();
@@ -260,6 +256,12 @@ export class ReplicaLink implements AsyncDisposable {
       `${this.#description} is closed: start another with sync()`,
     );
   }
+}
+
+async function flush(feeds: readonly Feed[]): Promise<void> {
+  await Promise.all(feeds.map((feed) => feed.flush()));
+  // Each feed has relied on what it found in the other one's source.
+  await Promise.all(feeds.map((feed) => feed.confirm()));
 }
 
 function summaryOf({ first, records }: Skipped): QuorateError {
