@@ -1,5 +1,6 @@
 /** A counter that every site can add to. Each writer keeps its own total, and a read sums them. */
 import type { CallOptions, ReadOptions } from "../client/connection/store.ts";
+import { QuorateError } from "../errors.ts";
 import { badValue, checkOptions } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { bytesOf } from "../shared/wire/byte-string.ts";
@@ -39,6 +40,7 @@ export class ReplicaCounter {
     const entries = site.kv.range({ prefix: bytesOf(this.#prefix) }, checkOptions("counter.get", options, is.READ));
     let [sum, writers] = [0n, 0];
     for await (const { record } of site.records(COUNTER_RECORD, entries)) {
+      if (record instanceof QuorateError) throw record;
       sum += record.total;
       writers += 1;
     }
@@ -47,7 +49,7 @@ export class ReplicaCounter {
   }
 
   /**
-   * Adds an integer, which may be negative. A lost response is retried without counting twice, for 10 s by default.
+   * Adds an integer, which may be negative; by default 1. A lost response is retried without counting twice, for 10 s by default.
    * @throws QuorateError `OUTCOME_UNKNOWN` if the time ran out in doubt. The addition counts once or not at all.
    */
   async add(delta: bigint | number = 1n, options?: CallOptions): Promise<void> {

@@ -60,6 +60,11 @@ export function parseKey(key: ByteString): { readonly path: ByteString; readonly
   return size === undefined ? null : { path: key.slice(0, end), bytes: Number(size) };
 }
 
+/** Also accepts a key that is not a version's. */
+export function pathOf(key: ByteString): ByteString {
+  return key.split("\0", 1)[0] ?? key;
+}
+
 /** Returns null if the version is damaged, or has a format that this release does not know. */
 export function decodeVersion<R>(format: RecordFormat<R>, { key, value }: Version): R | null {
   const path = parseKey(key)?.path;

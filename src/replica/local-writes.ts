@@ -6,11 +6,10 @@
  */
 import { Backoff } from "../client/connection/backoff.ts";
 import type { CallOptions } from "../client/connection/store.ts";
-import { outcomeUnknown } from "../client/context/errors.ts";
 import { hasCode, isRetryable, OperationContext } from "../client/context/operation-context.ts";
 import type { QuorateError } from "../errors.ts";
-import { invalidArgument } from "../shared/arguments/check.ts";
 import type { ByteString } from "../shared/wire/kv.ts";
+import { inDoubt, tooLarge } from "./errors.ts";
 import { MAX_RECORD_BYTES, type RecordFormat, versionOf } from "./layout.ts";
 import { replacementOf, type Site } from "./site.ts";
 
@@ -91,7 +90,7 @@ export class LocalWrites<R, W> {
     // The last caller waits for the cancelled request, whose error tells whether it was sent.
     if (commit?.writes.size === 1 && commit.writes.has(write)) return commit.ctx.cancel(reason);
     (commit?.writes ?? waiting).delete(write);
-    write.done.reject(commit?.isFixed ? outcomeUnknown(`the write to ${description}`, reason) : reason);
+    write.done.reject(commit?.isFixed ? inDoubt(description, reason) : reason);
   }
 
   async #drain(id: ByteString, target: Target<R, W>, waiting: Set<Write<R, W>>): Promise<void> {
@@ -110,7 +109,7 @@ export class LocalWrites<R, W> {
       } catch (error) {
         // A number that may have been stored must not be used for another write.
         if (commit.doubt === null) this.#remember(id, writer);
-        const reason = commit.doubt && outcomeUnknown(`the write to ${target.description}`, commit.doubt);
+        const reason = commit.doubt && inDoubt(target.description, commit.doubt);
         for (const { done } of commit.writes) done.reject(reason ?? ctx.reason ?? error);
       }
     }
@@ -175,10 +174,4 @@ async function retrying<R, W, T>(
       else if (!isRetryable(error)) throw error;
     }
   }
-}
-
-export function tooLarge(description: string, bytes: number): QuorateError {
-  return invalidArgument(
-    `${description} would have ${bytes} bytes with its concurrent values and writers, and the limit is ${MAX_RECORD_BYTES}: replace the values with a put() that has no \`seen\`, or use a new key`,
-  );
 }

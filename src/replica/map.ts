@@ -3,21 +3,23 @@ import { Backoff } from "../client/connection/backoff.ts";
 import { stoppable } from "../client/connection/stoppable.ts";
 import type { CallOptions, ReadOptions } from "../client/connection/store.ts";
 import { isRetryable, OperationContext } from "../client/context/operation-context.ts";
-import { type Codec, decodeWith, encodeWith } from "../client/kv/codec.ts";
+import { byteStringOf, type Codec, decodeWith } from "../client/kv/codec.ts";
 import type { Keys } from "../client/kv/key-range.ts";
 import { closedSince } from "../client/kv/list-and-watch.ts";
 import type { RangeOptions } from "../client/kv/pages.ts";
 import { prefixEnd } from "../client/kv/requests.ts";
-import { badValue, checkOptions, invalidArgument, type Spec } from "../shared/arguments/check.ts";
+import { QuorateError } from "../errors.ts";
+import { badValue, checkOptions, invalidArgument, type Rule, rule, type Spec } from "../shared/arguments/check.ts";
 import { isPlainObject } from "../shared/arguments/describe.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { byteString, byteStringOfText, bytesOf, textOf } from "../shared/wire/byte-string.ts";
 import type { ByteString } from "../shared/wire/kv.ts";
-import { MAX_VALUE_BYTES, parseKey, prefixOf, validKey } from "./layout.ts";
+import { inContext } from "./errors.ts";
+import { MAX_VALUE_BYTES, pathOf, prefixOf, validKey } from "./layout.ts";
 import type { Draft, LocalWrites } from "./local-writes.ts";
 import { EMPTY_RECORD, MAP_RECORD, type MapRecord, withoutSeen, withValue } from "./map-record.ts";
 import { decodeSeen, encodeSeen } from "./seen.ts";
-import { type Site, versionIn } from "./site.ts";
+import type { Site } from "./site.ts";
 import { warnOfManyWriters } from "./writer-warning.ts";
 
 /** What a site knows of one key. */
@@ -55,7 +57,12 @@ export interface MapWriter {
 
 type MapDraft = Draft<MapRecord, MapWriter>;
 
-const WRITE: Spec<ReplicaWriteOptions> = { ...is.CALL, seen: is.string };
+/** A form without the field gives null. As an omitted option, that would replace values that the user has not seen. */
+const validSeen: Rule = Object.assign(
+  rule("the `seen` of an entry", (seen) => typeof seen === "string"),
+  { keepsNull: true as const },
+);
+const WRITE: Spec<ReplicaWriteOptions> = { ...is.CALL, seen: validSeen };
 const WATCH: Spec<ReplicaWatchOptions> = { ...is.SIGNAL, existing: is.boolean };
 /** A record can have 1 MiB. */
 const PAGE_SIZE = 128;
@@ -97,7 +104,16 @@ export class ReplicaMap<In = string, Out = In> {
    * @throws QuorateError `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the time ran out while the write was in doubt
    */
   async put(key: string, value: In, options?: ReplicaWriteOptions): Promise<void> {
-    const bytes = encodeWith(this.#codec, value);
+    const encoded: unknown = this.#codec.encode(value);
+    if (typeof encoded !== "string" && !(encoded instanceof Uint8Array)) {
+      throw badValue(
+        value,
+        "map.put",
+        "value",
+        "give a string or bytes, or use map(name, { codec: json() }) or json(schema)",
+      );
+    }
+    const bytes = byteStringOf(encoded, "a value");
     if (bytes.length > MAX_VALUE_BYTES) {
       throw invalidArgument(
         `map.put: the value of ${JSON.stringify(key)} has ${bytes.length} bytes, and the limit is ${MAX_VALUE_BYTES}: split it over several keys, or store a reference to it`,
@@ -140,7 +156,7 @@ export class ReplicaMap<In = string, Out = In> {
   async *#range(keys: Keys, options: RangeOptions): AsyncGenerator<ReplicaEntry<Out>, void, undefined> {
     const entries = this.#site.kv.range(keys, { ...options, pageSize: PAGE_SIZE });
     for await (const { path, record } of this.#site.records(MAP_RECORD, entries)) {
-      if (record.values.length > 0) yield this.#entryOf(path, record);
+      if (record instanceof QuorateError || record.values.length > 0) yield this.#entryOf(path, record);
     }
   }
 
@@ -157,8 +173,7 @@ export class ReplicaMap<In = string, Out = In> {
       const from = existing ? (await site.token({ signal })).readAt + 1 : 0;
       if (existing) yield* this.#range(keys, { signal, revision: from - 1 });
       for await (const { keyBytes, revision } of kv.watch(keys, { signal, from, without: ["delete"] })) {
-        const path = parseKey(byteString(keyBytes))?.path;
-        if (path === undefined) throw site.unreadable(byteString(keyBytes));
+        const path = pathOf(byteString(keyBytes));
         // The key may have other versions, which the event does not show.
         yield this.#entryOf(path, await this.#recordAt(path, revision, ctx));
       }
@@ -168,12 +183,12 @@ export class ReplicaMap<In = string, Out = In> {
   }
 
   /** Waits through an outage of the store, as its watch does. */
-  async #recordAt(path: ByteString, revision: number, ctx: OperationContext): Promise<MapRecord> {
+  async #recordAt(path: ByteString, revision: number, ctx: OperationContext): Promise<MapRecord | QuorateError> {
     const { kv } = this.#site;
     for (const backoff = new Backoff(kv.store.random); ; await ctx.sleep(backoff.next())) {
       try {
         const entries = kv.range({ prefix: bytesOf(`${path}\0`) }, { signal: ctx.signal, revision });
-        return this.#site.merge(MAP_RECORD, await Array.fromAsync(entries, versionIn)) ?? EMPTY_RECORD;
+        return (await Array.fromAsync(this.#site.records(MAP_RECORD, entries)))[0]?.record ?? EMPTY_RECORD;
       } catch (error) {
         if (!isRetryable(error)) throw error;
       }
@@ -207,20 +222,16 @@ export class ReplicaMap<In = string, Out = In> {
     return this.#writes.write({ site, path, description, load }, replace, callOptions);
   }
 
-  #entryOf(path: ByteString, record: MapRecord): ReplicaEntry<Out> {
+  /** One bad record or value must not end a range or a watch, so its error is thrown only when `values` is read. */
+  #entryOf(path: ByteString, record: MapRecord | QuorateError): ReplicaEntry<Out> {
     const key = textOf(path.slice(this.#prefix.length));
-    const seen = encodeSeen(this.#site.prefix + path, record);
+    const seen = encodeSeen(this.#site.prefix + path, record instanceof QuorateError ? EMPTY_RECORD : record);
+    if (record instanceof QuorateError) return failingEntry(key, seen, record);
     try {
       return { key, values: record.values.map(({ bytes }) => decodeWith(this.#codec, bytes)), seen };
     } catch (error) {
-      // One undecodable value must not end a range, nor hide the `seen` that replaces it.
-      return {
-        key,
-        seen,
-        get values(): Out[] {
-          throw error;
-        },
-      };
+      const description = `key ${JSON.stringify(key)} in ${this.#description}`;
+      return failingEntry(key, seen, error instanceof QuorateError ? inContext(description, error) : error);
     }
   }
 
@@ -230,13 +241,25 @@ export class ReplicaMap<In = string, Out = In> {
 
   #select(keys: ReplicaKeys, call: string): Keys {
     if (typeof keys === "string") return { prefix: bytesOf(`${this.#pathOf(keys, call)}\0`) };
-    const names = keys !== null && isPlainObject(keys) ? Object.keys(keys) : ["other"];
+    const names = keys !== null && isPlainObject(keys) ? Object.keys(keys) : null;
+    const remedy = "give a key, { prefix } or { from, to }";
+    if (names === null) throw badValue(keys, call, "keys", remedy);
     if (names.join() === "prefix" && "prefix" in keys) return { prefix: bytesOf(this.#pathOf(keys.prefix, call)) };
     if (!names.every((name) => name === "from" || name === "to")) {
-      throw badValue(keys, call, "keys", "give a key, { prefix } or { from, to }");
+      throw invalidArgument(`${call}: keys has the properties ${JSON.stringify(names)}: ${remedy}`);
     }
     const { from = "", to } = keys as { readonly from?: string; readonly to?: string };
     const end = to === undefined ? prefixEnd(this.#prefix) : this.#pathOf(to, call);
     return { from: bytesOf(this.#pathOf(from, call)), to: bytesOf(end) };
   }
+}
+
+function failingEntry(key: string, seen: string, error: unknown): ReplicaEntry<never> {
+  return {
+    key,
+    seen,
+    get values(): never {
+      throw error;
+    },
+  };
 }

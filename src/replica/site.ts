@@ -7,7 +7,7 @@ import type { Kv } from "../client/kv/kv.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
 import { byteString, bytesOf, textOf } from "../shared/wire/byte-string.ts";
 import type { ByteString } from "../shared/wire/kv.ts";
-import { decodeVersion, parseKey, type RecordFormat, TOKEN, type Version } from "./layout.ts";
+import { decodeVersion, pathOf, type RecordFormat, TOKEN, type Version } from "./layout.ts";
 
 /** The operations of a transaction, apart from the one for the token. */
 export const MAX_OPERATIONS = 127;
@@ -30,7 +30,8 @@ export interface Token {
 
 export interface StoredRecord<R> {
   readonly path: ByteString;
-  readonly record: R;
+  /** The error if one of its versions cannot be read. */
+  readonly record: R | QuorateError;
 }
 
 /** @param included the keys of the stored versions that `version` includes */
@@ -128,10 +129,7 @@ export class Site {
     return merged;
   }
 
-  /**
-   * Yields the record of each path in a range of this site's `kv`.
-   * @throws QuorateError `MALFORMED`
-   */
+  /** Yields the record of each path in a range of this site's `kv`. */
   async *records<R>(
     format: RecordFormat<R>,
     entries: AsyncIterable<Entry<Uint8Array>>,
@@ -139,10 +137,11 @@ export class Site {
     let last: StoredRecord<R> | undefined;
     for await (const entry of entries) {
       const version = versionIn(entry);
-      const [path, record] = [parseKey(version.key)?.path, decodeVersion(format, version)];
-      if (path === undefined || record === null) throw this.unreadable(version.key);
+      const path = pathOf(version.key);
+      const record = decodeVersion(format, version) ?? this.unreadable(version.key);
       if (last !== undefined && last.path !== path) yield last;
-      last = { path, record: last?.path === path ? format.merge(last.record, record) : record };
+      if (last?.path !== path || record instanceof QuorateError) last = { path, record };
+      else if (!(last.record instanceof QuorateError)) last = { path, record: format.merge(last.record, record) };
     }
     if (last !== undefined) yield last;
   }

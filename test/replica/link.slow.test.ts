@@ -180,17 +180,52 @@ inSites("a remote that is no client, or is the site's own, is refused", async (s
   assert.equal(a.store.state.is, "connected");
 });
 
-inSites("a wiped hub is refilled within seconds, and a raw deletion within an hour", async (sites) => {
+inSites("records that another program deletes are copied again at once", async (sites) => {
   const [a, hub] = [sites.site(), sites.site()];
-  await fill(a, 3);
+  await Promise.all([fill(a, 3), a.counter.add(2)]);
+  await using link = a.shop.sync(hub.q);
+  for (const site of [hub, a]) {
+    for (const prefix of ["", "counter/", "map/prices//key-1", "token"]) {
+      await link.caughtUp();
+      await site.q.kv.delete({ prefix: PREFIX + prefix });
+      // A write that follows at once must not pass for the deletion's own.
+      if (prefix === "counter/") await site.map.put("key-0", "y");
+      await sites.sleep(1_000);
+      assert.deepEqual([await sizeOf(site), await site.counter.get(), link.error], [3, 2n, null]);
+    }
+  }
+});
+
+inSites("the hourly comparison finds what the watches have missed, and reads no other value", async (sites) => {
+  const [a, hub] = [sites.site(), sites.site()];
+  await fill(a, 20, "x".repeat(10_000));
   await using link = a.shop.sync(hub.q);
   await link.caughtUp();
-  await hub.q.kv.delete({ prefix: PREFIX });
-  await sites.sleep(6_000);
-  assert.equal(await sizeOf(hub), 3);
-  await hub.q.kv.delete({ prefix: `${PREFIX}map/prices//key-1` });
+  const [key] = await hub.keys();
+  const counts = meter(hub.store);
+  const range = hub.store.range.bind(hub.store);
+  let listings = 0;
+  hub.store.range = async (...args) => {
+    const result = await range(...args);
+    listings += 1;
+    return { ...result, kvs: result.kvs.filter((kv) => kv.key !== key) };
+  };
+  const local = meter(a.store);
   await sites.sleep(3_610_000);
-  assert.deepEqual([await sizeOf(a), await sizeOf(hub), link.error], [3, 3, null]);
+  assert.equal(listings, 1);
+  // Each check reads a token of 13 bytes.
+  const records = [local, counts].map(({ valueBytes }) => Math.floor((valueBytes - 13 * 720) / 10_000));
+  assert.deepEqual(records, [1, 1]);
+});
+
+inSites("a connection attempt that never ends is given up, and its client is closed if it arrives", async (sites) => {
+  const [a, hub] = [sites.site(), sites.site()];
+  const late = sites.site(hub);
+  let attempts = 0;
+  await using link = a.shop.sync(() => (++attempts === 1 ? sites.sleep(100_000).then(() => late.q) : hub.q));
+  await link.caughtUp({ timeoutMs: 61_000 });
+  await sites.sleep(60_000);
+  assert.deepEqual([late.store.state.is, hub.store.state.is, link.error, attempts], ["closed", "connected", null, 2]);
 });
 
 for (const isRunning of [true, false]) {
@@ -213,7 +248,14 @@ for (const isRunning of [true, false]) {
       assert.deepEqual([await valuesOf(hub, "tea"), await valuesOf(a, "milk")], [["4"], ["2"]]);
       assert.deepEqual(await valuesOf(a, "bad"), ["1"]);
       assert.equal((await hub.q.kv.get(key)).value, "garbage");
+      assert.match(error.message, /one record is not copied/);
       await assert.rejects(hub.map.get("bad"), { code: "MALFORMED" });
+      const [bad, ...others] = await Array.fromAsync(hub.map.range());
+      assert.throws(() => bad.values, { code: "MALFORMED" });
+      assert.deepEqual(
+        others.flatMap(({ values }) => values),
+        ["2", "4"],
+      );
 
       await hub.q.kv.delete(key);
       await sites.sleep(30_000);

@@ -54,6 +54,7 @@ inSites("a seen that was changed, or is from another key, map or replica, is ref
   for (const changed of [seen.replace("-1.", "-9."), "", "x"]) {
     await assert.rejects(a.map.put("tea", "2", { seen: changed }), refused);
   }
+  await assert.rejects(a.map.put("tea", "2", { seen: null }), { code: "INVALID_ARGUMENT", message: /seen is null/ });
   assert.deepEqual(await valuesOf(a, "tea"), ["1"]);
 });
 
@@ -142,7 +143,7 @@ inSites("a value that the codec cannot decode fails only its own entry, and can 
   await a.map.put("b", "2");
   const map = a.shop.map("prices", { codec: json() });
   const [bad, good] = await Array.fromAsync(map.range());
-  assert.throws(() => bad.values, { code: "NOT_JSON" });
+  assert.throws(() => bad.values, { code: "NOT_JSON", message: /^key "a" in map "prices"/ });
   assert.deepEqual(good.values, [2]);
   await map.put("a", 1, { seen: bad.seen });
   assert.deepEqual((await map.get("a")).values, [1]);
@@ -156,7 +157,7 @@ inSites("limits are checked before a write", async (sites) => {
   await assert.rejects(a.map.put("é".repeat(513), "x"), invalid(/1026 bytes, give at most 1024/));
   await assert.rejects(a.map.put("a\0b", "x"), invalid(/without NUL/));
   await assert.rejects(a.map.get(7), invalid(/key is 7/));
-  await assert.rejects(a.map.put("k", 4), invalid(/use a codec/));
+  await assert.rejects(a.map.put("k", 4), invalid(/map\(name, \{ codec: json/));
   for (const delta of [1.5, Number.NaN, "1", 2 ** 53, null])
     await assert.rejects(a.counter.add(delta), invalid(/delta/));
   for (const name of ["", "a//b", "a/", "a\0", "x".repeat(257)]) {

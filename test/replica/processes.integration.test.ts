@@ -1,6 +1,7 @@
 /** Merging replicas on real stores: shops in their own processes, and hubs on PostgreSQL, a member and etcd. */
 import assert from "node:assert/strict";
 import { fork } from "node:child_process";
+import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -136,3 +137,29 @@ for (const [target, skip] of [
     assert.deepEqual(await stateOf(atHub), expected);
   });
 }
+
+test("on PostgreSQL, updates need no comparison, and a deleted record comes back", {
+  skip: missing(POSTGRES),
+  timeout,
+}, async (t) => {
+  const server = await PostgresServer.start();
+  t.after(() => server.stop());
+  await using hub = await connectPostgres(server.connectionString, { ...CALL, connectTimeoutMs: 120_000 });
+  await using local = await start({ dataDir: join(folder, "updates") });
+  const sites = [local, hub].map((q) => replica(q, "r".repeat(256)));
+  const maps = sites.map((site) => site.map(randomBytes(128).toString("hex")));
+  const key = randomBytes(512).toString("hex");
+  await using link = sites[0].sync(hub);
+  await link.caughtUp(CALL);
+  const listings = t.mock.method(hub.store, "range");
+  for (let round = 0; round < 6; round++) {
+    await maps[round % 2].put(key, String(round), CALL);
+    await sites[round % 2].counter("sold").add(1, CALL);
+    await link.caughtUp(CALL);
+  }
+  assert.equal(listings.mock.calls.filter(({ arguments: [request] }) => request.keysOnly).length, 0);
+
+  await hub.kv.delete({ prefix: `replica/${"r".repeat(256)}//counter/` });
+  const check = async () => assert.equal(await sites[1].counter("sold").get(CALL), 6n);
+  await eventually("the counter is copied again", check, { withinMs: 120_000 });
+});

@@ -87,6 +87,7 @@ async function* list(end: LinkEnd): AsyncGenerator<Listed, undefined> {
   let current: Listed | undefined;
   for (let [from, isLast] = ["", false]; !isLast; ) {
     const keys = { from: bytesOf(from) };
+    const watched = Math.max(end.tokens.startRevision, end.tokens.last.revision);
     const page = await end.request((call) =>
       Array.fromAsync(end.site.kv.range(keys, { ...call, keysOnly: true, limit: PAGE_SIZE, pageSize: PAGE_SIZE })),
     );
@@ -103,7 +104,7 @@ async function* list(end: LinkEnd): AsyncGenerator<Listed, undefined> {
       if (current?.path !== parsed.path) current = { path: parsed.path, keys: "", bytes: 0, mustBeRead: false };
       current.keys += key;
       current.bytes += key.length + parsed.bytes;
-      current.mustBeRead ||= version > 1 || revision > end.tokens.startRevision;
+      current.mustBeRead ||= version > 1 || revision > watched;
     }
   }
   if (current !== undefined) yield current;

@@ -3,6 +3,7 @@ import { Backoff } from "../../client/connection/backoff.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { COUNTER_RECORD } from "../counter-record.ts";
+import { inContext, tooLarge } from "../errors.ts";
 import {
   COUNTERS,
   decodeVersion,
@@ -12,11 +13,10 @@ import {
   type Version,
   versionOf,
 } from "../layout.ts";
-import { tooLarge } from "../local-writes.ts";
 import { MAP_RECORD } from "../map-record.ts";
 import { type Replacement, replacementOf } from "../site.ts";
 import { batchesOf, type Cost } from "./batches.ts";
-import { inContext, type LinkEnd } from "./link-end.ts";
+import type { LinkEnd } from "./link-end.ts";
 
 /** Each failure after that many restarts the link, which costs a comparison. */
 const MAX_UNKNOWN_OUTCOMES = 3;

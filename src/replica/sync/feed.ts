@@ -1,12 +1,16 @@
 /** Watches one store, and copies its new versions to the other. Reading the token shows whether the watch has delivered everything. */
+import type { WatchOptions } from "../../client/kv/changes.ts";
+import type { Change } from "../../client/kv/entry.ts";
+import type { Keys } from "../../client/kv/key-range.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
+import { inContext } from "../errors.ts";
 import { parseKey, TOKEN, type Version } from "../layout.ts";
 import { tokenIn, versionIn } from "../site.ts";
 import { inBatches } from "./batches.ts";
 import { copy, type Incoming } from "./copy.ts";
-import { inContext, type LinkEnd } from "./link-end.ts";
+import type { LinkEnd } from "./link-end.ts";
 
 /** Above this, the feed stops reading its watch. Each version counts `VERSION_BYTES` more than its size. */
 const BUFFER_BYTES = 2 * 1_024 * 1_024;
@@ -20,6 +24,11 @@ export class Feed {
   /** The number of versions that have entered the buffer, and of those that have been copied. */
   #received = 0;
   #copied = 0;
+  /** The revision of the last write that has entered the buffer. */
+  #receivedAt: number;
+  /** The revision of a deletion whose token has not followed yet, or 0. */
+  #deletedAt = 0;
+  readonly #foreignDeletion = Promise.withResolvers<never>();
   #change: PromiseWithResolvers<void> | null = null;
 
   /** Returns a feed of the changes after this call. */
@@ -33,11 +42,12 @@ export class Feed {
   private constructor(source: LinkEnd, target: LinkEnd) {
     this.#source = source;
     this.#target = target;
+    this.#receivedAt = source.tokens.last.revision;
   }
 
   /** Ends only with an error. `COMPACTED` means that changes may have been missed. */
   run(): Promise<never> {
-    return Promise.race([this.#receive(), this.#copyBuffered()]);
+    return Promise.race([this.#followTokens(), this.#receive(), this.#copyBuffered(), this.#foreignDeletion.promise]);
   }
 
   /** Resolves once the writes that the source acknowledged before this call are in the target. */
@@ -65,31 +75,52 @@ export class Feed {
     const { value, revision } = await source.request((call) => source.site.token(call));
     const isReplaced = revision === known.revision && value !== known.value;
     if (isReplaced || revision < known.revision) throw this.#historyChanged();
-    while (source.tokens.last.revision < revision) {
+    while (Math.min(source.tokens.last.revision, this.#receivedAt) < revision || this.#deletedAt > 0) {
       // The source is to blame for a wait only while the feed is reading its watch.
       await (this.#isFull ? this.#nextChange() : source.request(() => this.#nextChange()));
     }
   }
 
+  /** A transaction that deletes is read to its end. */
   get #isFull(): boolean {
-    return this.#bufferedBytes >= BUFFER_BYTES;
+    return this.#bufferedBytes >= BUFFER_BYTES && this.#deletedAt === 0;
   }
 
-  async #receive(): Promise<never> {
+  /** The token has a watch of its own, because `previous` would also transfer each replaced record. */
+  #followTokens(): Promise<never> {
+    return this.#watch(TOKEN, { previous: true, without: ["delete"] }, ({ previous, entry }) => {
+      if (!this.#source.tokens.extend(tokenIn(previous), tokenIn(entry))) throw this.#historyChanged();
+    });
+  }
+
+  #receive(): Promise<never> {
+    return this.#watch({ prefix: "" }, {}, async ({ entry, keyBytes, revision }) => {
+      if (this.#deletedAt > 0 && this.#deletedAt < revision) throw this.#historyChanged();
+      if (entry === null) this.#expectToken(revision);
+      else if (byteString(keyBytes) === TOKEN) [this.#receivedAt, this.#deletedAt] = [revision, 0];
+      else this.#add(versionIn(entry));
+      if (this.#isFull) this.#notify();
+      while (this.#isFull) await this.#nextChange();
+    });
+  }
+
+  /** A replica's own deletions end with a token. Any other has removed a record, which a comparison must bring back. */
+  #expectToken(revision: number): void {
+    if (this.#deletedAt === revision) return;
+    this.#deletedAt = revision;
+    // A watch delivers the events of one revision together.
+    this.#source.site.kv.store.clock.soon(() => {
+      if (this.#deletedAt === revision) this.#foreignDeletion.reject(this.#historyChanged());
+    });
+  }
+
+  async #watch(keys: Keys, options: WatchOptions, handle: (change: Change<Uint8Array>) => unknown): Promise<never> {
     const { site, run, name, tokens } = this.#source;
-    const options = {
-      signal: run.ctx.signal,
-      from: tokens.startRevision + 1,
-      previous: true,
-      without: ["delete"],
-    } as const;
+    const from = tokens.startRevision + 1;
     try {
-      for await (const { entry, previous, keyBytes } of site.kv.watch({ prefix: "" }, options)) {
-        if (byteString(keyBytes) === TOKEN) {
-          if (!tokens.extend(tokenIn(previous), tokenIn(entry))) throw this.#historyChanged();
-        } else if (entry !== null) this.#add(versionIn(entry));
+      for await (const change of site.kv.watch(keys, { ...options, signal: run.ctx.signal, from })) {
+        await handle(change);
         this.#notify();
-        while (this.#isFull) await this.#nextChange();
       }
     } catch (error) {
       throw inContext(`the watch of ${name}`, error);
@@ -140,7 +171,7 @@ export class Feed {
   }
 
   #historyChanged(): QuorateError {
-    const message = `${this.#source.name} was wiped, restored or compacted, so all records are compared again`;
+    const message = `${this.#source.name} was restored or compacted, or another program has deleted records, so all are compared again`;
     return new QuorateError("COMPACTED", GrpcStatus.outOfRange, message);
   }
 }

@@ -1,9 +1,9 @@
 /** One of a link's two stores, for the time between two failures. It limits each request, and names the store in errors. */
 import type { CallOptions } from "../../client/connection/store.ts";
-import { messageOf } from "../../client/context/error-message.ts";
 import { OperationContext } from "../../client/context/operation-context.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
+import type { QuorateError } from "../../errors.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
+import { inContext, stalled } from "../errors.ts";
 import type { Site } from "../site.ts";
 import { TokenChain } from "./token-chain.ts";
 
@@ -21,19 +21,6 @@ export interface LinkRun {
   onStall(error: QuorateError): void;
   /** Reports records that are left out, while the others continue. */
   onSkipped(error: QuorateError, records: number): void;
-}
-
-/** Returns the error with a prefix in its message, and with its code if it has one. */
-export function inContext(prefix: string, error: unknown): QuorateError {
-  const { code, status, retryable } =
-    error instanceof QuorateError
-      ? error
-      : ({ code: "UNAVAILABLE", status: GrpcStatus.unavailable, retryable: true } as const);
-  return new QuorateError(code, status, `${prefix}: ${messageOf(error)}`, { cause: error, retryable });
-}
-
-export function stalled(problem: string): QuorateError {
-  return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, problem, { retryable: true });
 }
 
 export class LinkEnd {

@@ -3,7 +3,8 @@ import { reasonOf } from "../../client/context/error-message.ts";
 import type { Clock } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
-import { inContext, STALL_MS } from "./link-end.ts";
+import { inContext } from "../errors.ts";
+import { STALL_MS } from "./link-end.ts";
 
 export class LinkStatus {
   lastSyncedAt: number | null = null;

@@ -12,10 +12,11 @@ import * as is from "../../shared/arguments/rules.ts";
 import { timerDuration } from "../../shared/arguments/times.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
+import { inContext, stalled } from "../errors.ts";
 import type { Site } from "../site.ts";
 import { compare } from "./compare.ts";
 import { Feed } from "./feed.ts";
-import { inContext, LinkEnd, type LinkRun, STALL_MS, stalled } from "./link-end.ts";
+import { LinkEnd, type LinkRun, STALL_MS } from "./link-end.ts";
 import { LinkStatus } from "./link-status.ts";
 import type { Remote } from "./remote.ts";
 
@@ -23,7 +24,7 @@ import type { Remote } from "./remote.ts";
 export interface SyncOptions {
   /** Closes the link. */
   readonly signal?: AbortSignal;
-  /** The time limit of each request in ms. Raise it for a link below about 20 kB/s. Default: 60 s. */
+  /** The time limit of each request and each connection attempt, in ms. Raise it for a link below about 20 kB/s. Default: 60 s. */
   readonly requestTimeoutMs?: number;
 }
 
@@ -32,7 +33,7 @@ const SYNC: Spec<SyncOptions> = { ...is.SIGNAL, requestTimeoutMs: timerDuration 
 const validListener: Rule = rule("a function", (value) => typeof value === "function");
 
 const CHECK_MS = 5_000;
-/** Finds what the watches and the token cannot show, such as a record that another program has deleted. */
+/** Finds what the watches and the token have missed, since not every restore can be detected. */
 const COMPARE_MS = 3_600_000;
 const FIRST_RETRY_MS = 250;
 const MAX_RETRY_MS = 5_000;
@@ -54,7 +55,7 @@ const SETUP_ERRORS = [
 /** The records that have been left out since the last comparison began. */
 interface Skipped {
   readonly first: QuorateError;
-  readonly records: number;
+  readonly isSeveral: boolean;
 }
 
 /** A running `replica.sync()`. It keeps the process alive until it is closed, or until the local client is. */
@@ -181,8 +182,10 @@ export class ReplicaLink implements AsyncDisposable {
   }
 
   async #connect(ctx: OperationContext): Promise<Site> {
+    using attempt = new OperationContext(this.#clock, { timeoutMs: this.#timeoutMs }, ctx);
     try {
-      return await this.#reportAfter(STALL_MS, "has been connecting", ctx.raceKeepingAlive(this.#remote.connect()));
+      const site = attempt.raceKeepingAlive(this.#remote.connect(attempt));
+      return await this.#reportAfter(STALL_MS, "has been connecting", site);
     } catch (error) {
       throw inContext("cannot connect", error);
     }
@@ -195,7 +198,9 @@ export class ReplicaLink implements AsyncDisposable {
       timeoutMs: this.#timeoutMs,
       onStall: (error) => void this.#status.failed(error, true),
       onSkipped(error, records) {
-        state.skipped = { first: state.skipped?.first ?? error, records: (state.skipped?.records ?? 0) + records };
+        const first = state.skipped?.first ?? error;
+        const isSeveral = state.skipped?.isSeveral === true || records > 1 || error.message !== first.message;
+        state.skipped = { first, isSeveral };
       },
     };
     const local = new LinkEnd(this.#local, run, "the local store");
@@ -264,9 +269,9 @@ async function flush(feeds: readonly Feed[]): Promise<void> {
   await Promise.all(feeds.map((feed) => feed.confirm()));
 }
 
-function summaryOf({ first, records }: Skipped): QuorateError {
+function summaryOf({ first, isSeveral }: Skipped): QuorateError {
   return inContext(
-    records === 1 ? "one record is not copied" : "several records are not copied, of which the first",
+    isSeveral ? "several records are not copied, of which the first" : "one record is not copied",
     first,
   );
 }

@@ -1,4 +1,5 @@
 /** Obtains a link's client of the other store, and closes those that the link owns. */
+import type { OperationContext } from "../../client/context/operation-context.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { invalidArgument, type Rule } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -27,7 +28,6 @@ export class Remote {
   readonly #source: ReplicaClient | Dial;
   readonly #local: Site;
   #owned: ReplicaClient | null = null;
-  #isClosed = false;
 
   /** @throws QuorateError `INVALID_ARGUMENT` */
   constructor(source: ReplicaClient | Dial, local: Site) {
@@ -36,26 +36,21 @@ export class Remote {
     if (typeof source !== "function") this.#siteOf(validRemote(source, "replica.sync", "remote"));
   }
 
-  /** Calls the application's function, and replaces the previous client. */
-  async connect(): Promise<Site> {
+  /** Calls the application's function, and replaces the previous client. One that arrives after `attempt` has ended is closed. */
+  async connect(attempt: OperationContext): Promise<Site> {
     const source = this.#source;
     if (typeof source !== "function") return this.#siteOf(source);
     const client = validClient(await source(), "replica.sync", "the function's result");
     const site = this.#siteOf(client);
     // The function may return one client every time, so the previous one is closed only now.
-    if (client !== this.#owned) void this.#release().catch(() => undefined);
-    this.#owned = client;
-    if (this.#isClosed) await this.#release();
+    if (client === this.#owned) return site;
+    const unused = attempt.isDone ? client : this.#owned;
+    if (unused !== client) this.#owned = client;
+    void unused?.close().catch(() => undefined);
     return site;
   }
 
-  /** A client that is still connecting is closed when it arrives. */
-  close(): Promise<void> {
-    this.#isClosed = true;
-    return this.#release();
-  }
-
-  async #release(): Promise<void> {
+  async close(): Promise<void> {
     const client = this.#owned;
     this.#owned = null;
     await client?.close();

@@ -47,7 +47,7 @@ test("a link copies a record that a restore removes just after it was listed", a
 test("a link that trusts the listing does not", async () => {
   const patch = {
     file: "src/replica/sync/compare.ts",
-    text: " || revision > end.tokens.startRevision",
+    text: " || revision > watched",
     replacement: "",
   };
   assert.deepEqual(await restoreAfterListing(await loadVariant({ name: "trusted-listing", patches: [patch] })), []);
