@@ -20,10 +20,14 @@ const mapRecord = fc
   });
 const counterRecord = fc.record({ number, total: fc.bigInt() });
 
-for (const [name, { merge, encode, decode }, record] of [
+for (const [name, format, record] of [
   ["a map's", MAP_RECORD, mapRecord],
   ["a counter's", COUNTER_RECORD, counterRecord],
-]) {
+] as const) {
+  const merge = (a, b) => format.merge(a, b);
+  const encode = (each) => format.encode(each);
+  const decode = (stored) => format.decode(stored);
+
   test(`${name} records merge to the same bytes in any order, and any number of times`, () => {
     fc.assert(
       fc.property(record, record, record, (a, b, c) => {

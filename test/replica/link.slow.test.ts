@@ -1,10 +1,8 @@
 /** Links between sites: what they copy, what that costs, and what they report. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
-import { meter, PREFIX, Sites, syncOnce, valuesOf } from "./sites.ts";
+import { inSites, meter, PREFIX, syncOnce, valuesOf } from "./sites.ts";
 
-const inSites = (title, body) => test(title, () => Sites.run(body));
 const refusal = (code) => new QuorateError(code, GrpcStatus.failedPrecondition, `refused with ${code}`);
 const fill = (site, count, value = "x") =>
   Promise.all(Array.from({ length: count }, (_, at) => site.map.put(`key-${at}`, value)));

@@ -6,9 +6,7 @@ import { structured } from "../../src/client/codec/index.ts";
 import { encrypted, keyUsage } from "../../src/encryption/index.ts";
 import { bytes, json } from "../../src/index.ts";
 import { replica } from "../../src/replica/index.ts";
-import { meter, PREFIX, Sites, syncOnce, valuesOf } from "./sites.ts";
-
-const inSites = (title, body) => test(title, () => Sites.run(body));
+import { inSites, meter, PREFIX, Sites, syncOnce, valuesOf } from "./sites.ts";
 
 inSites("a put replaces the values in seen, and by default all that the site has", async (sites) => {
   const a = sites.site();

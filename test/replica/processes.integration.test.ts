@@ -157,6 +157,11 @@ test("on PostgreSQL, updates need no comparison, and a deleted record comes back
     await sites[round % 2].counter("sold").add(1, CALL);
     await link.caughtUp(CALL);
   }
+  // A link's batch mixes puts and deletions, and its token must be the last event of their revision.
+  for (const value of ["1", "2"]) {
+    await Promise.all(Array.from({ length: 50 }, (_, at) => maps[0].put(`key-${at}`, value, CALL)));
+    await link.caughtUp(CALL);
+  }
   assert.equal(listings.mock.calls.filter(({ arguments: [request] }) => request.keysOnly).length, 0);
 
   await hub.kv.delete({ prefix: `replica/${"r".repeat(256)}//counter/` });

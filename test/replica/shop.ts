@@ -18,5 +18,6 @@ const calls = {
   close: () => q.close(),
 };
 
-process.on("message", async ([name, ...args]) => process.send({ result: await calls[name](...args) }));
+const perform = async ([name, ...args]) => process.send({ result: await calls[name](...args) });
+process.on("message", (message) => void perform(message));
 process.send({});

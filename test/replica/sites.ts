@@ -1,4 +1,5 @@
 /** Independent in-memory stores on one virtual timeline. */
+import { test } from "node:test";
 import { MemoryServer } from "../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
@@ -36,6 +37,10 @@ export class Sites extends MemoryWorld {
   sleep(ms: number): Promise<void> {
     return new Promise((resolve) => void this.server.clock.after(ms, resolve));
   }
+}
+
+export function inSites(title: string, body: (sites: Sites) => Promise<void>): void {
+  test(title, () => Sites.run(body));
 }
 
 export async function syncOnce(a, b): Promise<void> {
