@@ -49,6 +49,10 @@ const SLOW = [
   /\b(browser|swarm|processes|sql-barrier|exhaustion)(\.integration)?\.test\./,
 ];
 
+/** These skip themselves unless `QUORATE_TEST_PACKAGE` names an installed package, and the gate allows no skip. */
+const NEEDS_PACKAGE =
+  /^test\/(frameworks\/(nestjs|nextjs|runtimes|tutorial|webpack)|platforms\/(bun|deno|macos-preload|native|wine))\./;
+
 /** Files whose tests use what earlier ones have stored in a shared cluster, and which therefore run whole. */
 export const SEQUENTIAL = /^test\/(conformance|interop|store)\//;
 
@@ -75,7 +79,7 @@ export function tiersOf(selections, newestFirst) {
     if (release === newest) {
       const isQuick = !isSlow && !/\b(integration|slow)\./.test(path);
       const isInGate = isEdited || (isQuick && helperFiles++ < HELPER_FILES_IN_GATE);
-      return isInGate ? "gate" : "rest";
+      return isInGate && !NEEDS_PACKAGE.test(path) ? "gate" : "rest";
     }
     if (isSlow) return isEdited && !REWORDED.includes(release) ? "rest" : "manual";
     return isEdited && newestFirst.indexOf(release) < RELEASES_IN_GATE ? "gate" : "rest";
