@@ -7,7 +7,7 @@ import { byteString } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { inContext } from "../errors.ts";
 import { parseKey, TOKEN, type Version } from "../layout.ts";
-import { tokenIn, versionIn } from "../site.ts";
+import { type Token, tokenIn, versionIn } from "../site.ts";
 import { inBatches } from "./batches.ts";
 import { copy, type Incoming } from "./copy.ts";
 import type { LinkEnd } from "./link-end.ts";
@@ -15,6 +15,8 @@ import type { LinkEnd } from "./link-end.ts";
 /** Above this, the feed stops reading its watch. Each version counts `VERSION_BYTES` more than its size. */
 const BUFFER_BYTES = 2 * 1_024 * 1_024;
 const VERSION_BYTES = 256;
+
+type NextEvent = () => Promise<Change<Uint8Array>>;
 
 export class Feed {
   readonly #source: LinkEnd;
@@ -24,8 +26,6 @@ export class Feed {
   /** The number of versions that have entered the buffer, and of those that have been copied. */
   #received = 0;
   #copied = 0;
-  /** The revision of the last write that has entered the buffer. */
-  #receivedAt: number;
   /** The revision of a deletion whose token has not followed yet, or 0. */
   #deletedAt = 0;
   readonly #foreignDeletion = Promise.withResolvers<never>();
@@ -42,12 +42,11 @@ export class Feed {
   private constructor(source: LinkEnd, target: LinkEnd) {
     this.#source = source;
     this.#target = target;
-    this.#receivedAt = source.tokens.last.revision;
   }
 
   /** Ends only with an error. `COMPACTED` means that changes may have been missed. */
   run(): Promise<never> {
-    return Promise.race([this.#followTokens(), this.#receive(), this.#copyBuffered(), this.#foreignDeletion.promise]);
+    return Promise.race([this.#receive(), this.#copyBuffered(), this.#foreignDeletion.promise]);
   }
 
   /** Resolves once the writes that the source acknowledged before this call are in the target. */
@@ -75,7 +74,7 @@ export class Feed {
     const { value, revision } = await source.request((call) => source.site.token(call));
     const isReplaced = revision === known.revision && value !== known.value;
     if (isReplaced || revision < known.revision) throw this.#historyChanged();
-    while (Math.min(source.tokens.last.revision, this.#receivedAt) < revision || this.#deletedAt > 0) {
+    while (source.tokens.last.revision < revision || this.#deletedAt > 0) {
       // The source is to blame for a wait only while the feed is reading its watch.
       await (this.#isFull ? this.#nextChange() : source.request(() => this.#nextChange()));
     }
@@ -86,22 +85,29 @@ export class Feed {
     return this.#bufferedBytes >= BUFFER_BYTES && this.#deletedAt === 0;
   }
 
-  /** The token has a watch of its own, because `previous` would also transfer each replaced record. */
-  #followTokens(): Promise<never> {
-    return this.#watch(TOKEN, { previous: true, without: ["delete"] }, ({ previous, entry }) => {
-      if (!this.#source.tokens.extend(tokenIn(previous), tokenIn(entry))) throw this.#historyChanged();
-    });
-  }
-
-  #receive(): Promise<never> {
-    return this.#watch({ prefix: "" }, {}, async ({ entry, keyBytes, revision }) => {
+  async #receive(): Promise<never> {
+    // The token has a watch of its own, because `previous` would also transfer each replaced record.
+    const nextToken = this.#watch(TOKEN, { previous: true, without: ["delete"] });
+    const nextEvent = this.#watch({ prefix: "" }, {});
+    for (;;) {
+      const { entry, keyBytes, revision } = await nextEvent();
       if (this.#deletedAt > 0 && this.#deletedAt < revision) throw this.#historyChanged();
       if (entry === null) this.#expectToken(revision);
-      else if (byteString(keyBytes) === TOKEN) [this.#receivedAt, this.#deletedAt] = [revision, 0];
+      else if (byteString(keyBytes) === TOKEN) await this.#follow(tokenIn(entry), nextToken);
       else this.#add(versionIn(entry));
-      if (this.#isFull) this.#notify();
+      this.#notify();
       while (this.#isFull) await this.#nextChange();
-    });
+    }
+  }
+
+  /** Keeps the two watches in step. If one could get ahead, they might resume in different histories after a restore. */
+  async #follow(token: Token, nextToken: NextEvent): Promise<void> {
+    const { tokens } = this.#source;
+    this.#deletedAt = 0;
+    tokens.unconfirmed.add(token.value);
+    this.#notify();
+    const { previous, entry } = await nextToken();
+    if (tokenIn(entry).value !== token.value || !tokens.extend(tokenIn(previous), token)) throw this.#historyChanged();
   }
 
   /** A replica's own deletions end with a token. Any other has removed a record, which a comparison must bring back. */
@@ -114,18 +120,22 @@ export class Feed {
     });
   }
 
-  async #watch(keys: Keys, options: WatchOptions, handle: (change: Change<Uint8Array>) => unknown): Promise<never> {
+  /** Starts at once, because a compaction could remove the first revision. It ends with the run. */
+  #watch(keys: Keys, options: WatchOptions): NextEvent {
     const { site, run, name, tokens } = this.#source;
     const from = tokens.startRevision + 1;
-    try {
-      for await (const change of site.kv.watch(keys, { ...options, signal: run.ctx.signal, from })) {
-        await handle(change);
-        this.#notify();
-      }
-    } catch (error) {
-      throw inContext(`the watch of ${name}`, error);
-    }
-    throw new QuorateError("CLOSED", GrpcStatus.cancelled, `the client of ${name} was closed`);
+    const changes = site.kv.watch(keys, { ...options, signal: run.ctx.signal, from });
+    let first: ReturnType<typeof changes.next> | null = changes.next();
+    first.catch(() => undefined);
+    return async () => {
+      const next = first ?? changes.next();
+      first = null;
+      const { done, value } = await next.catch((error: unknown) => {
+        throw inContext(`the watch of ${name}`, error);
+      });
+      if (done) throw new QuorateError("CLOSED", GrpcStatus.cancelled, `the client of ${name} was closed`);
+      return value;
+    };
   }
 
   #add(version: Version): void {

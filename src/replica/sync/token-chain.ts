@@ -13,7 +13,7 @@ export class TokenChain {
   last: Token = { value: "", revision: 0 };
   /** The revision of the read at which the chain began. */
   startRevision = 0;
-  /** The tokens that requests have seen and the watch has not delivered. */
+  /** The tokens that requests or the watch of the records have seen, and that are not in the chain yet. */
   readonly unconfirmed: Set<ByteString> = new Set();
   /** For each request in flight, the tokens that have been the last since it was sent. */
   readonly #requests = new Set<Set<ByteString>>();

@@ -23,6 +23,8 @@ import type { World } from "./world.ts";
 const MAX_SPIKE_MS = 1_500;
 export const MAX_LATE_MS = 8_000;
 
+type WatchKind = "token" | "records";
+
 export class Connection extends MemoryStore {
   readonly kv: Kv = Kv.on(this);
   readonly process: Process;
@@ -31,7 +33,7 @@ export class Connection extends MemoryStore {
   unknownOutcomes = 0;
   readonly #world: World;
   readonly #identity = new ClusterIdentity();
-  #watchesDelayedUntil = 0;
+  readonly #delayedUntil = { token: 0, records: 0 };
 
   constructor(world: World, process: Process, site: Site) {
     super(serverOf(site), { clock: process.clock, random: new VirtualRandom(streamFrom(world.random)) });
@@ -78,7 +80,8 @@ export class Connection extends MemoryStore {
   override watch(request: WatchRequest, options?: Pick<CallOptions, "signal">): Watch {
     const watch = super.watch(request, options);
     const receive = (kvs: KeyValue[]): void => this.#receive(kvs);
-    const isStillValid = (): Promise<boolean> => this.#awaitDelivery();
+    const kind = request.key.endsWith("//token") ? "token" : "records";
+    const isStillValid = (): Promise<boolean> => this.#awaitDelivery(kind);
     return {
       ready: watch.ready,
       async *[Symbol.asyncIterator]() {
@@ -91,9 +94,10 @@ export class Connection extends MemoryStore {
     };
   }
 
-  /** Holds back the events of watches for `ms`. A restore in that time discards them. */
+  /** Holds back the events of a link's two watches, or of one, for `ms`. A restore in that time discards them. */
   delayWatches(ms: number): void {
-    this.#watchesDelayedUntil = this.#world.timeline.now + ms;
+    const kinds = this.#world.pick<WatchKind[]>([["token", "records"], ["token", "records"], ["token"], ["records"]]);
+    for (const kind of kinds) this.#delayedUntil[kind] = this.#world.timeline.now + ms;
   }
 
   override close(): Promise<void> {
@@ -101,8 +105,8 @@ export class Connection extends MemoryStore {
     return super.close();
   }
 
-  async #awaitDelivery(): Promise<boolean> {
-    const [ms, { server }] = [this.#watchesDelayedUntil - this.#world.timeline.now, this.site];
+  async #awaitDelivery(kind: WatchKind): Promise<boolean> {
+    const [ms, { server }] = [this.#delayedUntil[kind] - this.#world.timeline.now, this.site];
     if (ms > 0) await new Promise<void>((resolve) => this.clock.after(ms + 1, resolve));
     return server === this.site.server;
   }
