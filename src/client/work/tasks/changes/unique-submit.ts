@@ -17,6 +17,7 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 import { UniqueLookups } from "../store/unique-lookups.ts";
 import type { UniqueOptions } from "../store/unique-options.ts";
 import { queueTimeoutsOf } from "./queue-timeouts.ts";
+import { drawsSweep, sweepMarkers } from "./unique-sweep.ts";
 
 /** What a client's submissions of one type share. One with the key of a write in flight waits for it, instead of conflicting. */
 const shared = new SharedState<{ readonly lookups: UniqueLookups; readonly writes: Map<string, Promise<unknown>> }>();
@@ -79,5 +80,6 @@ export async function submitUnique(
     writes.set(writeName, writing.then(forget, forget));
     if (await writing) break;
   }
+  if (drawsSweep(store)) await sweepMarkers(typeContext, markerKey, ctx);
   return null;
 }

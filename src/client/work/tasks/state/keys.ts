@@ -129,7 +129,7 @@ export class TaskKeys {
     return `${this.#prefix}archive/${encodeId(id)}/`;
   }
 
-  /** See `unique-marker.ts`. The hash is part of the stored format. */
+  /** See `unique-marker.ts`. The hash is for `../changes/unique-sweep.ts`. */
   uniqueMarker(name: ByteString): ByteString {
     return `${this.uniqueMarkers}${hex(murmur3(name, 0) >>> 0, 8)}/${name}`;
   }

@@ -43,7 +43,7 @@ export function freeKeyOp(keys: TaskKeys, id: string, { messageId }: TaskLocatio
 }
 
 /** Deletes a marker, unless a later task has taken its key. */
-function deleteMarkerOp({ key, value }: Pick<KeyValue, "key" | "value">): RequestOp {
+export function deleteMarkerOp({ key, value }: Pick<KeyValue, "key" | "value">): RequestOp {
   return { type: "txn", request: { compare: [comparison(key, { value })], success: [deleteOp(key)], failure: [] } };
 }
 
@@ -55,7 +55,7 @@ export function holderKeys({ keys, layout }: KeySpace, marker: UniqueMarker): re
 }
 
 /** Once this is false, it stays so. `found` must include the task's record if that exists. */
-function isUnfinished(keys: TaskKeys, { id, messageId }: UniqueMarker, found: Found): boolean {
+export function isUnfinished(keys: TaskKeys, { id, messageId }: UniqueMarker, found: Found): boolean {
   return isRecordOf(found.get(keys.record(id))?.value ?? "", messageId);
 }
 
