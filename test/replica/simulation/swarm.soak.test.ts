@@ -16,9 +16,11 @@ assert.ok(
   Number.isInteger(first) && Number.isInteger(count) && count > 0,
   "QUORATE_SEEDS must have the form start:count",
 );
+/** A seed takes about 0.4 CPU seconds, and other files share the cores. */
+const timeout = 900_000 + 3_000 * count;
 const fewerSeeds = seedsFrom(first, Math.ceil(count / 5));
 
-test(`four sites converge with nothing lost, with seeds ${first} to ${first + count - 1}`, async () => {
+test(`four sites converge with nothing lost, with seeds ${first} to ${first + count - 1}`, { timeout }, async () => {
   await assertCorrect({ replica }, seedsFrom(first, count));
 });
 
