@@ -226,6 +226,25 @@ inSites("a connection attempt that never ends is given up, and its client is clo
   assert.deepEqual([late.store.state.is, hub.store.state.is, link.error, attempts], ["closed", "connected", null, 2]);
 });
 
+inSites("a client that arrives after the deadline, but before its timer fires, is not used", async (sites) => {
+  const [a, hub] = [sites.site(), sites.site()];
+  const late = sites.site(hub);
+  const { clock } = a.store;
+  const now = clock.now.bind(clock);
+  let attempts = 0;
+  await using link = a.shop.sync(async () => {
+    if (++attempts > 1) return hub.q;
+    await sites.sleep(1);
+    // The process was paused for this long.
+    clock.now = () => now() + 61_000;
+    return late.q;
+  });
+  const codes = [];
+  link.onError(({ code }) => codes.push(code));
+  await link.caughtUp();
+  assert.deepEqual([late.store.state.is, codes], ["closed", ["TIMEOUT"]]);
+});
+
 for (const isRunning of [true, false]) {
   inSites(
     `a record that is damaged ${isRunning ? "under" : "before"} a link does not stop the others`,

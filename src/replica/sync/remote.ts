@@ -47,6 +47,8 @@ export class Remote {
     const unused = attempt.isDone ? client : this.#owned;
     if (unused !== client) this.#owned = client;
     void unused?.close().catch(() => undefined);
+    // After a pause of the process, the deadline has passed before its timer fires.
+    attempt.throwIfDone();
     return site;
   }
 
