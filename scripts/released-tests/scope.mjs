@@ -33,7 +33,7 @@ export const BRIDGES = [
   { folder: /\/postgres\/sql\//, names: ["SCHEMA_VERSION", "migrationScript", "schemaNamed"] },
   {
     folder: /^src\/(?!client\/(backends|drivers))/,
-    names: ["SharedSession", "connectStore", "logOf", "nextTime", "fromQuorate"],
+    names: ["SharedSession", "connectStore", "logOf", "nextTime", "fromQuorate", "Declines"],
   },
   { folder: /\/cli\//, names: ["run", "createProgram", "compileTemplate", "TemplateError"] },
   { folder: /\/cli\/serve\//, names: ["flags", "configure", "serveConfig", "collectSettings", "withEtcdSettings"] },
