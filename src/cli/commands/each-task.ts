@@ -138,6 +138,6 @@ export async function forEachTask(
   if (counts.size > 0 || !stop.signal.aborted) terminal.err(`${summary()}\n`);
   stop.signal.throwIfAborted();
   if (total === 0 && "filter" in targets)
-    await explainEmptySelection({ q, call, terminal }, tasks.name, targets.filter);
+    await explainEmptySelection({ q, call, terminal, format }, tasks.name, targets.filter);
   if (errors > 0) throw callError(`the command failed for ${errors} of ${total} tasks, which are listed above`);
 }

@@ -10,14 +10,17 @@ import { jsonText } from "./work-arguments.ts";
 /** Steps have no index, and a type may have millions of finished tasks. */
 const MAX_EXAMINED = 2_000;
 
-export type SelectionContext = Pick<LibraryContext, "q" | "terminal"> & { readonly call: LibraryContext["call"] };
+export type SelectionContext = Pick<LibraryContext, "q" | "terminal" | "format"> & {
+  readonly call: LibraryContext["call"];
+};
 
-/** Never fails, because the command itself has succeeded. */
+/** Never fails, because the command itself has succeeded. JSON is for scripts, which may treat a warning as an error. */
 export async function explainEmptySelection(
   context: SelectionContext,
   type: string,
   { step }: Selection,
 ): Promise<void> {
+  if (context.format === "json") return;
   const problem = await problemOf(context, type, typeof step === "string" ? step : step?.name).catch(
     (error: unknown) => `no task matches, and the names could not be checked: ${oneLine(error)}`,
   );

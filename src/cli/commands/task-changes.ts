@@ -107,11 +107,11 @@ function addCancel(task: Command, terminal: Terminal): void {
   );
   addClientOptions(command).action((type: string, id: string | undefined) => {
     const filter: CancelAllOptions = filterOf(id, command);
-    return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
+    return withQuorate(terminal, command, {}, async ({ q, print, call, format }) => {
       const tasks = q.tasks.type(type);
       if (id !== undefined)
         return print(resultOutput(type, id, (await tasks.handle(id).cancel()) ? "cancelled" : "had ended before"));
-      const count = await changeSelected({ q, call, terminal }, command, type, "cancelled", (onProgress) =>
+      const count = await changeSelected({ q, call, terminal, format }, command, type, "cancelled", (onProgress) =>
         tasks.cancelAll({ ...filter, onProgress }),
       );
       print(countOutput(type, "cancelled", count));
@@ -186,11 +186,11 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
       const from = stepOf(id, flags);
       const keep = flags.keepSteps && { keepSteps: true };
       const only = flags.ifFailed === true ? ({ state: "failed" } as const) : undefined;
-      return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
+      return withQuorate(terminal, command, {}, async ({ q, print, call, format }) => {
         const tasks = q.tasks.type(type);
         const count =
           id === undefined
-            ? await changeSelected({ q, call, terminal }, command, type, done, (onProgress) =>
+            ? await changeSelected({ q, call, terminal, format }, command, type, done, (onProgress) =>
                 tasks[`${action}Failed`]({ ...filter, ...keep, onProgress }),
               )
             : Number(await tasks.handle(id)[action]({ ...call, ...from, ...keep, ...only }));
@@ -238,8 +238,8 @@ function addPurge(task: Command, terminal: Terminal): void {
       throw usageError("required option '--state <state>' not specified: give it, or --stage");
     if (flags.all !== true) throw usageError("purge deletes every matching task permanently: confirm with --all");
     const filter = filterOf(undefined, command) as TaskPurgeOptions;
-    return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
-      const count = await changeSelected({ q, call, terminal }, command, type, "purged", (onProgress) =>
+    return withQuorate(terminal, command, {}, async ({ q, print, call, format }) => {
+      const count = await changeSelected({ q, call, terminal, format }, command, type, "purged", (onProgress) =>
         q.tasks.type(type).purge({ ...filter, onProgress }),
       );
       print(countOutput(type, "purged", count));

@@ -49,11 +49,11 @@ export function addCount(task: Command, terminal: Terminal): void {
   ]);
   addClientOptions(command).action((type: string) => {
     const filter = selectionOf(command);
-    return withQuorate(terminal, command, {}, async ({ q, call, print }) => {
+    return withQuorate(terminal, command, {}, async ({ q, call, format, print }) => {
       using report = new ScanReport(terminal, (matched) => `${matched} found`);
       const count = await q.tasks.type(type).count({ ...filter, onProgress: report.onProgress });
       report.clear();
-      if (count === 0) await explainEmptySelection({ q, call, terminal }, type, filter);
+      if (count === 0) await explainEmptySelection({ q, call, terminal, format }, type, filter);
       print({
         plain: () => `${count}\n`,
         table: () => table(["TYPE", "COUNT"], [[escapeText(type), String(count)]]),
@@ -146,7 +146,7 @@ async function printTasks(
     if (searches && format === "plain") flush();
   }
   flush();
-  if (isEmpty) await explainEmptySelection({ q, call, terminal }, type, filter);
+  if (isEmpty) await explainEmptySelection({ q, call, terminal, format }, type, filter);
 }
 
 function tasksOutput(type: string, tasks: readonly TaskSummary[]): Output {
