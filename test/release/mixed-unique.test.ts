@@ -51,6 +51,7 @@ for (const release of [...V0_4, LATEST]) {
       await Promise.all((await type.submitAll(tasks)).map((task) => task.result()));
     }
     assert.ok((await markers(q)) < 200);
+    if (!V0_4.includes(release)) assert.equal(await markers(q), 1);
     assert.equal((await type.submit(0, FINISHED)).id, held.id);
   });
 }
