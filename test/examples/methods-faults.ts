@@ -1,4 +1,4 @@
-/** One-line bugs in the library, each of which a command of docs/methods.md must report as a wrong result. */
+/** Small bugs in the library, each of which a command of docs/methods.md must report as a wrong result. */
 import type { Patch } from "../mutation/mutant.ts";
 
 export interface Fault {
@@ -20,6 +20,8 @@ const RING_DEPENDS_ON_SIZE = [
   "hashUint32(n, idHash + nodes.length)",
 ] as const;
 
+const RANKED_ELECTION = "src/client/coordination/ranked-election.ts";
+
 export const FAULTS: readonly Fault[] = [
   fault(
     "consensus",
@@ -29,14 +31,16 @@ export const FAULTS: readonly Fault[] = [
     "if (this.#isOwnMarker(kv, marker, before)) return kv.modRevision;",
     "",
   ),
-  fault(
-    "election",
-    "earliest-candidate-outranks-highest",
-    /^the leader by highest number: got '3', expected '7'$/,
-    "client/coordination/ranked-election.ts",
-    "b.number - a.number || a.kv.createRevision",
-    "a.kv.createRevision",
-  ),
+  {
+    name: "earliest-candidate-outranks-highest",
+    demo: "election",
+    patches: [
+      { file: RANKED_ELECTION, text: "b.number - a.number || a.kv.createRevision", replacement: "a.kv.createRevision" },
+      // Otherwise the wrong leader would yield within milliseconds, and the demonstration might not see it.
+      { file: RANKED_ELECTION, text: "highest.number <= this.number", replacement: "true" },
+    ],
+    error: /^the leader by highest number: got '3', expected '7'$/,
+  },
   fault(
     "locks",
     "holder-trusts-a-timer",
