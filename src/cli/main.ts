@@ -26,7 +26,9 @@ const { run } = await import("./program.ts");
 const { processTerminal } = await import("./terminal.ts");
 const { hasRunUserCode } = await import("./user-module.ts");
 const { StandardStreams } = await import("./standard-streams.ts");
+const { preventExitDeadlock } = await import("./exit-deadlock.ts");
 const streams = new StandardStreams();
+preventExitDeadlock();
 
 // If the event loop empties while the command is waiting, Node would exit silently with 0.
 const reportUnfinished = (): void => {
