@@ -1,7 +1,7 @@
 /**
  * Keeps `process.exit()` from blocking for ever. Node joins V8's compiler threads when it exits. If one of them needs a
  * garbage collection, it waits for the main thread, which waits for it: https://github.com/nodejs/node/issues/54918.
- * The process then ignores every signal but SIGKILL, and a supervisor does not restart it.
+ * The process then runs no signal handler, and a supervisor does not restart it.
  */
 import { runtime } from "../shared/node/runtime.ts";
 
