@@ -48,6 +48,13 @@ export function counterPartsOf({ key, value }: SavedKey): ByteString | null {
   return isPerWriter(value) && /^counter\/.+\/\/value$/s.test(key) ? `${key}/` : null;
 }
 
+/** Returns the key of the task record that a debounce marker names, or null for any other key. */
+export function debouncedRecordOf({ key, value }: SavedKey): ByteString | null {
+  const prefix = /^(task\/.+\/\/)debounce\/[^/]+$/s.exec(key)?.[1];
+  // The value is a generated ID as a JSON string, and needs no escaping.
+  return prefix === undefined ? null : `${prefix}t/${value.slice(1, -1)}`;
+}
+
 export function isBlockIdCounter({ key }: SavedKey): boolean {
   return /^ids\/.+\/\/next$/s.test(key);
 }

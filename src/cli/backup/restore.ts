@@ -6,6 +6,7 @@ import { deleteOp, deletePrefixOp, isAbsent, putOp, putRequest, rangeRequest } f
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { LeaseId, RequestOp } from "../../shared/wire/kv.ts";
 import { callError, oneLine } from "../failure.ts";
+import { DebounceMarkers } from "./debounce-markers.ts";
 import { formatCount, type SavedKey } from "./format.ts";
 import {
   counterPartsOf,
@@ -17,7 +18,7 @@ import {
   waitQueueOf,
 } from "./key-layouts.ts";
 
-/** Transaction limits, below the members' defaults of 128 operations and 1.5 MiB. */
+/** Transaction limits, below the members' defaults of 128 operations and 1.5 MiB. An even count keeps pairs together. */
 const MAX_TXN_KEYS = 100;
 const MAX_TXN_BYTES = 1 << 20;
 
@@ -47,20 +48,23 @@ export async function restore(
 ): Promise<RestoreResult> {
   const writer = new KeyWriter(store, options);
   const waiters: SavedKey[] = [];
+  const markers = new DebounceMarkers();
   let total = 0;
   let hasBlockIds = false;
   const unordered = async function* (): AsyncGenerator<SavedKey, void, undefined> {
     for await (const savedKey of saved) {
       total++;
       hasBlockIds ||= isBlockIdCounter(savedKey);
-      if (isRegistration(savedKey)) continue;
+      if (isRegistration(savedKey) || markers.hold(savedKey)) continue;
       if (waitQueueOf(savedKey) === null) yield savedKey;
       else waiters.push(savedKey);
     }
   };
   try {
     for await (const batch of batches(unordered())) await writer.write(batch);
-    for (const round of rounds(waiters)) for await (const batch of batches(round)) await writer.write(batch);
+    for (const round of [markers.keys(), ...rounds(waiters)]) {
+      for await (const batch of batches(round)) await writer.write(batch);
+    }
   } catch (error) {
     if (hasCode(error, "CALL")) throw error;
     throw callError(

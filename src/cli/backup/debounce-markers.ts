@@ -1,0 +1,36 @@
+/**
+ * A debounced task can be replaced only while its record has the revision of its marker. A restore therefore writes the
+ * two in one transaction if they had the same revision, and otherwise in different ones.
+ */
+import type { ByteString } from "../../shared/wire/kv.ts";
+import type { SavedKey } from "./format.ts";
+import { debouncedRecordOf } from "./key-layouts.ts";
+
+export class DebounceMarkers {
+  /** By the key of the task's record, which follows the marker in a backup. */
+  readonly #unpaired = new Map<ByteString, SavedKey>();
+  readonly #pairs: SavedKey[] = [];
+
+  /** Keeps a marker, or the record that was written with one. Returns false for any other key. */
+  hold(saved: SavedKey): boolean {
+    const record = debouncedRecordOf(saved);
+    if (record !== null && !this.#unpaired.has(record)) {
+      this.#unpaired.set(record, saved);
+      return true;
+    }
+    const marker = this.#unpaired.get(saved.key);
+    if (marker === undefined || revisionOf(marker) !== revisionOf(saved)) return false;
+    this.#unpaired.delete(saved.key);
+    this.#pairs.push(marker, saved);
+    return true;
+  }
+
+  /** Returns the pairs of marker and record, followed by the other markers. */
+  keys(): SavedKey[] {
+    return [...this.#pairs, ...this.#unpaired.values()];
+  }
+}
+
+function revisionOf({ createRevision, modRevision = createRevision }: SavedKey): number {
+  return modRevision;
+}
