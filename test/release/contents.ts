@@ -9,6 +9,7 @@ import { encryption } from "./scenarios/encryption.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
+import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
@@ -17,6 +18,7 @@ import { stepRecords } from "./scenarios/step-records.ts";
 import { taskFeatures } from "./scenarios/task-features.ts";
 import { transactions } from "./scenarios/transactions.ts";
 import { uniqueKeys } from "./scenarios/unique-keys.ts";
+import { versionedDefaults } from "./scenarios/versioned-defaults.ts";
 import { work } from "./scenarios/work.ts";
 import { workOptions } from "./scenarios/work-options.ts";
 import { workflows } from "./scenarios/workflows.ts";
@@ -37,6 +39,8 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "ended-backoff": endedBackoff,
   "kept-steps": keptSteps,
   "late-outcome": lateOutcome,
+  replicas,
+  ...versionedDefaults,
   ...deploys,
   ...workOptions,
   ...work,

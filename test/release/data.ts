@@ -30,15 +30,14 @@ function unleased(keys: readonly StoredKey[]): Record<string, string> {
   return Object.fromEntries(keys.filter(({ lease }) => lease === "0").map(({ key, valueHash }) => [key, valueHash]));
 }
 
-/** Whether the gate opens a fixture. It has time for one data directory of each earlier release. */
-function tierOf(release: string, fixture: string): "gate" | "rest" {
-  return release === LATEST || fixture === "raft" ? "gate" : "rest";
-}
-
-/** Registers a test for each of the release's fixtures in a tier. */
+/**
+ * Registers a test for each of the release's fixtures. Of a release before the latest, the gate opens only the Raft
+ * directory, and resumes each scenario once. The rest runs the whole test.
+ */
 export function dataTests(release: string, tier: "gate" | "rest"): void {
+  const isBrief = tier === "gate" && release !== LATEST;
   const withFixture = (name, title, check) => {
-    if (tierOf(release, name) === tier) void test(title, OPTIONS, (t) => check(t, openFixture(release, name)));
+    if (!isBrief || name === "raft") void test(title, OPTIONS, (t) => check(t, openFixture(release, name)));
   };
   void describe(`data written by ${release}`, () => {
     for (const engine of ENGINES) {
@@ -48,7 +47,9 @@ export function dataTests(release: string, tier: "gate" | "rest"): void {
         await assertPermissions(server);
         await using q = await api.connect(server.url, { ...CLIENT, user: ROOT });
         await assertWhole(q, contents);
-        await resumeAll(t, q, contents);
+        const runs = contents.runs.filter(({ name }) => !isBrief || !name.startsWith("snapshot-"));
+        await resumeAll(t, q, { ...contents, runs });
+        if (isBrief) return;
 
         // The log now has entries of both versions.
         const { revision } = await q.kv.put("last", "again");

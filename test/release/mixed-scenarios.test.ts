@@ -3,15 +3,19 @@ import { test } from "node:test";
 import * as current from "../../src/index.ts";
 import { CLIENT, OPTIONS } from "./fixture.ts";
 import { CURRENT, checkOut, importEntryPoint, LATEST, missingHistory } from "./releases.ts";
+import { copiedErrors } from "./scenarios/copied-errors.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
+import { lateOutcome } from "./scenarios/late-outcomes.ts";
+import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import { endedBackoff } from "./scenarios/step-backoffs.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
 import { uniqueKeys } from "./scenarios/unique-keys.ts";
+import { versionedDefaults } from "./scenarios/versioned-defaults.ts";
 import { workOptions } from "./scenarios/work-options.ts";
 import { Server } from "./server.ts";
 
@@ -23,9 +27,13 @@ const SCENARIOS = Object.entries({
   ...workOptions,
   ...rewinds,
   ...deploys,
+  ...versionedDefaults,
+  copiedErrors,
   endedBackoff,
   keptSteps,
   largeSteps,
+  lateOutcome,
+  replicas,
   uniqueKeys,
 });
 

@@ -32,7 +32,8 @@ export const V0_2 = ["ec2a199"] as const;
 export const V0_3 = ["c2809dd"] as const;
 export const V0_4 = ["1eaccc7"] as const;
 export const V0_5 = ["1bd7da4"] as const;
-const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3, ...V0_4, ...V0_5];
+export const V0_6 = ["8c514f1"] as const;
+const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3, ...V0_4, ...V0_5, ...V0_6];
 /** The release whose workers must run beside current ones. */
 export const LATEST: string = RELEASES.at(-1) as string;
 

@@ -61,6 +61,17 @@ const UNOBTAINABLE_CLASSES = ["Wait", "Entrance"];
 const UNNAMEABLE_METHODS = ["Queue", "TaskType", "TransactionTarget"].map((type) => `${type}.joinTransaction`);
 
 const SINCE_0_3 = ["contexts-0.1.ts", "stubs-0.1.ts", "stubs-0.2.ts", "stubs-0.3.ts", "mocks-0.3.ts"];
+const SINCE_0_5 = [
+  ...SINCE_0_3,
+  "casts-0.1.ts",
+  "unions-0.1.ts",
+  "retry-0.2.ts",
+  "contexts-0.3.ts",
+  "unions-0.3.ts",
+  "stubs-0.4.ts",
+  "contexts-0.4.ts",
+  "contexts-0.5.ts",
+];
 const ALL_PROGRAMS = readdirSync(join(import.meta.dirname, "programs"));
 
 /** The files in programs/ that compile on each release. A later release is checked with all of them. */
@@ -70,17 +81,8 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   ec2a199: ["stubs-0.2.ts", "retry-0.2.ts", "unions-0.1.ts"],
   c2809dd: [...SINCE_0_3, "contexts-0.3.ts", "unions-0.3.ts"],
   "1eaccc7": [...SINCE_0_3, "retry-0.2.ts", "stubs-0.4.ts", "contexts-0.4.ts"],
-  "1bd7da4": [
-    ...SINCE_0_3,
-    "casts-0.1.ts",
-    "unions-0.1.ts",
-    "retry-0.2.ts",
-    "contexts-0.3.ts",
-    "unions-0.3.ts",
-    "stubs-0.4.ts",
-    "contexts-0.4.ts",
-    "contexts-0.5.ts",
-  ],
+  "1bd7da4": SINCE_0_5,
+  "8c514f1": SINCE_0_5,
 };
 
 /** What a later version might add, in the way that `workflow-context.ts` prescribes. */
