@@ -16,7 +16,7 @@ const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const { jobs, values } = await parseCommandLine();
 const log = new ResultLog(resolve(values.results), { resume: values.resume });
 const run = new TestRun(root, log, values);
-await run.run(jobs);
+await run.run(jobs, { isRequired: () => values["no-skips"] });
 await run.finish();
 
 async function parseCommandLine() {
@@ -32,6 +32,7 @@ async function parseCommandLine() {
         package: { type: "string" },
         resume: { type: "boolean", default: false },
         results: { type: "string", default: join(root, "test-results", "tests.jsonl") },
+        "no-skips": { type: "boolean", default: false },
         record: { type: "boolean" },
         list: { type: "boolean" },
         help: { type: "boolean" },
@@ -69,6 +70,7 @@ function usage(all) {
     ["... -- --package DIR", "run behaviour, frameworks and platforms on the installed package in DIR"],
     ["... -- --resume", "skip the files that passed in the previous run"],
     ["... -- --results FILE", "where to log the results (default: test-results/tests.jsonl)"],
+    ["... -- --no-skips", "fail if a file skips a test or runs none"],
     ["... -- --record", `record the passes and their durations in ${PASSES}`],
     ["... -- --list", "list the selected files without running them"],
   ];
