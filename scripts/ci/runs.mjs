@@ -1,5 +1,6 @@
 // Assigns every job to one of three runs: the gate, the searches, or the rest. CONTRIBUTING.md describes them.
-import { isSlow, matches, suiteOf } from "../tests/suites.mjs";
+import { marked, matches, suiteOf } from "../tests/suites.mjs";
+import { OUTSIDE_GATE } from "./outside-gate.mjs";
 
 const inFolder = (folder, names) => names.map((name) => `${folder}/${name}.test.ts`);
 
@@ -21,8 +22,8 @@ export const BACKENDS = {
   S3: ["test/backends/s3/s3.test.ts"],
 };
 
-/** The gate is `npm test`, the `*.slow.test.ts` files, and these stages and files on the default engine. */
-const GATE = [
+/** The gate fails without these stages and files. A file in this list runs there even if it is named `*.integration`. */
+const REQUIRED = [
   ...Object.values(BACKENDS).flat(),
   // Quorate responds as a real etcd does, and imports its snapshots.
   ...inFolder("test/conformance", ["requests", "watch"]),
@@ -34,7 +35,21 @@ const GATE = [
   ...inFolder("test/release", ["data", "postgres-data", "surface", "types", "flag-defaults", "member-defaults"]),
   ...inFolder("test/release", ["differential", "edited-tests", "generated-programs"]),
   ...inFolder("test/release", ["mixed-scenarios", "releases", "rolling-upgrade"]),
-  ...inFolder("test/simulation", ["partition-latency", "recipes", "seeds", "steps", "three-phase", "work"]),
+  ...inFolder("test/simulation", ["partition-latency", "smoke"]),
+  // No request returns what its role may not read.
+  "test/conformance/readable-keys.slow.test.ts",
+  // The check of a deploy against exported histories.
+  "test/replay/replay.integration.test.ts",
+];
+
+/** A test is in the gate unless it is a soak test, `OUTSIDE_GATE` lists it, or one of these globs matches it. */
+const OPT_OUTS = [
+  marked("integration"),
+  marked("browser"),
+  // The long tests of one release, such as `examples-0.6.test.ts`.
+  "test/release/{data,examples,rolling-upgrade}-*[0-9].test.ts",
+  // These stages repeat files that the gate runs on three other stores.
+  "behaviour-{etcd,etcd-current}",
 ];
 
 /** The searches are the soak tests that these globs match, by stage name or path. */
@@ -54,13 +69,14 @@ export function runOf({ stage, path }) {
   if (suite === "soak") return SEARCHES.some((glob) => matches(glob, stage, path)) ? "search" : "rest";
   // The quick suite's behaviour tests run a second time, on the package.
   if (suite === "quick") return stage.env.QUORATE_TEST_PACKAGE === undefined ? "gate" : "rest";
-  return isSlow(stage, path) || GATE.includes(path) || GATE.includes(stage.name) ? "gate" : "rest";
+  if (REQUIRED.includes(path)) return "gate";
+  return OUTSIDE_GATE.includes(path) || OPT_OUTS.some((glob) => matches(glob, stage, path)) ? "rest" : "gate";
 }
 
 /** Returns the entries of the gate's list that would run nothing, such as a file that was renamed. */
 export function unmatched(jobs) {
   const found = new Set(jobs.filter((job) => runOf(job) === "gate").flatMap(({ stage, path }) => [stage.name, path]));
-  return GATE.filter((entry) => !found.has(entry));
+  return REQUIRED.filter((entry) => !found.has(entry));
 }
 
 /**

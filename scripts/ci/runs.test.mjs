@@ -1,13 +1,14 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { dirname, join } from "node:path";
 import { test } from "node:test";
 import { engineNames } from "../../src/server/consensus/engine-names.ts";
 import { BACKEND_BUGS } from "../../test/mutation/backend-bugs.ts";
 import { jobsOf } from "../tests/jobs.mjs";
 import { allStages, findStages } from "../tests/stages.mjs";
-import { selectSuite } from "../tests/suites.mjs";
+import { selectSuite, suiteOf } from "../tests/suites.mjs";
+import { OUTSIDE_GATE } from "./outside-gate.mjs";
 import { foldersOf, SUBJECTS } from "./priority.mjs";
 import { BACKENDS, runOf, split, unmatched } from "./runs.mjs";
 
@@ -20,6 +21,23 @@ test("the gate includes every file of npm test", () => {
   const quick = idsOf(jobsOf(selectSuite(findStages(root, engineNames, {}), "quick", root), root));
   assert.ok(quick.length > 500);
   assert.deepEqual(new Set(quick).difference(new Set(idsOf(gate))), new Set());
+});
+
+test("a new file in any folder is in the gate, unless its name opts out", () => {
+  for (const folder of new Set(jobs.map(({ path }) => dirname(path)))) {
+    const [top, name] = folder.split("/");
+    const stage = { name: { src: "unit", scripts: "scripts" }[top] ?? name, env: {} };
+    const isInGate = (marker) => runOf({ stage, path: `${folder}/new${marker}.test.ts` }) === "gate";
+    assert.deepEqual(["", ".slow", ".integration", ".browser", ".soak"].filter(isInGate), ["", ".slow"], folder);
+  }
+});
+
+test("npm test leaves out the overload tests, which need servers", () => {
+  assert.equal(suiteOf({ name: "overload" }, "test/overload/new.test.ts"), "integration");
+});
+
+test("each file that is listed as outside the gate is in the rest", () => {
+  assert.deepEqual(new Set(OUTSIDE_GATE).difference(new Set(rest.map(({ path }) => path))), new Set());
 });
 
 test("the gate lists tests for every backend in the README's table", () => {

@@ -27,7 +27,10 @@ export const RULES = [
   ["quick", "behaviour-embedded"],
 
   // Stages that need more than `npm ci` provides, such as etcd, a database, openssl, root, tools/ or git history.
-  ["integration", "{backends,conformance,etcd,frameworks,interop,operations,platforms,release,store,transactions}"],
+  [
+    "integration",
+    "{backends,conformance,etcd,frameworks,interop,operations,overload,platforms,release,store,transactions}",
+  ],
 
   // Stages that are too slow for the quick suite.
   ["integration", "{behaviour,behaviour-*,chaos,encryption,http,isolated,simulation}"],
@@ -37,7 +40,7 @@ export const RULES = [
  * Returns the glob for files such as `name.slow.test.ts`. It also matches `slow.name.test.ts`, for the released tests
  * that assert how their own file name ends.
  */
-function marked(marker) {
+export function marked(marker) {
   return `**/@(*.${marker}|${marker}.*).test.*`;
 }
 

@@ -1,4 +1,4 @@
-/** Continues the fixed batches of `recipes.test.ts` and `transactions.test.ts`, with seeds that the gate has no time for. */
+/** Continues the fixed batches of `recipes.test.ts` and `transactions.test.ts`, with further seeds. */
 import { test } from "node:test";
 import { engines } from "../../src/server/consensus/engines.ts";
 import { simulate } from "./simulate.ts";
