@@ -53,6 +53,10 @@ const FILES = [
 
   // They need etcd 3.7, whose build takes minutes on a new machine.
   "test/conformance/{http-current,maintenance,metrics,permissions}",
+  "test/etcd/{grpc-proxy,keys-only-leases}",
+
+  // It needs Prometheus, which the gate does not install.
+  "test/operations/deploy/runnable-alerts",
 
   // They load releases before the latest, whose data and programs the gate tests in other files.
   "test/release/{mixed-batches,mixed-key-limits,mixed-postponed,mixed-requests,mixed-sagas}",
