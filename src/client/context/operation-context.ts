@@ -52,6 +52,11 @@ export class OperationContext implements EndSignal, Disposable {
   caller: Caller | undefined;
   /** @internal The options of a request that is subject to admission control. */
   admission: (AdmissionOptions & { readonly isRevocation?: true }) | undefined;
+  /**
+   * @internal Whether the operation's preliminary requests are repeated during an outage. That is the default if it has
+   * a timeout of its own.
+   */
+  isPatient: boolean;
   readonly #clock: Clock;
   readonly #label: string | undefined;
   readonly #timeoutMs: number;
@@ -102,6 +107,7 @@ export class OperationContext implements EndSignal, Disposable {
     if (timeoutMs !== undefined) timeoutMs = is.timeout(timeoutMs, this.what, "timeoutMs");
     const inherited = parents[0] instanceof OperationContext ? parents[0].#nonBlocking : null;
     this.#nonBlocking = nonBlocking === true ? this : inherited;
+    this.isPatient = timeoutMs !== undefined && nonBlocking !== true;
     this.#timeoutMs = timeoutMs ?? Number.POSITIVE_INFINITY;
     this.#deadline = timeoutMs === undefined ? this.#timeoutMs : clock.now() + timeoutMs;
     if (signal !== undefined) this.#follow(signal);
@@ -334,6 +340,12 @@ export class OperationContext implements EndSignal, Disposable {
   #abortError(reason: unknown): QuorateError {
     return this.#isRequest ? requestAborted(this.what, reason) : operationAborted(this.#label, reason);
   }
+}
+
+/** Returns the operation whose `callOptions()` these are. */
+export function operationOf(options: AdmissionOptions | undefined): OperationContext | undefined {
+  const operation = options?.[OPERATION];
+  return operation instanceof OperationContext ? operation : undefined;
 }
 
 /** Whether the failed call had no effect and may succeed if it is retried. */

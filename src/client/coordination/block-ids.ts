@@ -15,8 +15,10 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { clusterContext } from "../session/cluster-context.ts";
+import { isOutage, PreliminaryRequest } from "../session/preliminary-request.ts";
 import type { SessionSource } from "../session/session.ts";
 import { parseCounterValue } from "./counter.ts";
 import { ExactlyOnceKey } from "./exactly-once-key.ts";
@@ -44,7 +46,7 @@ export class BlockIds {
   #next = 0n;
   #end = 0n;
   #generation = 0;
-  #reservation: Promise<void> | null = null;
+  readonly #reservation: PreliminaryRequest<void>;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `blockSize` is invalid */
   constructor(source: SessionSource, name: string, options: BlockIdsOptions = {}) {
@@ -54,6 +56,7 @@ export class BlockIds {
     this.#description = describeNamed("ids", name);
     this.#blockSize = BigInt(blockSize);
     this.#valueKey = new ExactlyOnceKey(source, namePrefix("ids", name), "next", this.#description);
+    this.#reservation = new PreliminaryRequest(source.store, () => this.#reserveBlock(), isOutage);
   }
 
   /** Returns the next ID. IDs start at 1. */
@@ -63,26 +66,18 @@ export class BlockIds {
     if (this.#generation !== clusterGeneration(this.#source.store)) this.#next = this.#end;
     if (this.#next === this.#end) {
       using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
-      // All callers share one reservation. It continues even if a caller times out or is aborted.
-      while (this.#next === this.#end) {
-        this.#reservation ??= this.#reserveBlock().finally(() => {
-          this.#reservation = null;
-        });
-        await ctx.race(this.#reservation);
-      }
+      while (this.#next === this.#end) await this.#reservation.join(ctx);
     }
     this.#next += 1n;
     return this.#next;
   }
 
   async #reserveBlock(): Promise<void> {
-    this.#end = await this.#valueKey.update(
-      (value) => {
-        const end = parseCounterValue(value, this.#description) + this.#blockSize;
-        return { value: end.toString(), result: end };
-      },
-      { timeoutMs: Number.POSITIVE_INFINITY },
-    );
+    using ctx = new OperationContext(this.#source.store.clock, { label: this.#description });
+    this.#end = await this.#valueKey.updateInContext((value) => {
+      const end = parseCounterValue(value, this.#description) + this.#blockSize;
+      return { value: end.toString(), result: end };
+    }, ctx);
     this.#next = this.#end - this.#blockSize;
     this.#generation = clusterGeneration(this.#source.store);
   }

@@ -83,6 +83,7 @@ export class CounterBatcher {
   async #send(adds: readonly PendingAdd[]): Promise<PendingAdd[]> {
     const batch = { ctx: new OperationContext(this.#clock, { label: this.#description }), callers: adds.length };
     batch.ctx.caller = new BatchCaller(adds);
+    batch.ctx.isPatient = true;
     let sum = 0n;
     let layout: CounterLayout | undefined;
     for (const add of adds) {

@@ -14,6 +14,7 @@ import type { ReadOptions } from "../connection/store.ts";
 import { isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeAt, rangeRequest } from "../kv/requests.ts";
 import { Turns } from "../kv/turns.ts";
+import { patiently } from "../session/preliminary-request.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { CounterBatcher } from "./counter-batcher.ts";
 import { CounterKeys, type CounterState, valueAt } from "./counter-layout.ts";
@@ -80,7 +81,7 @@ export class CounterWriter {
     this.#cached = null;
     let ownSeal = 0;
     for (let conflicts = 0; ; ) {
-      const session = await ctx.race(this.#source.current());
+      const session = await ctx.race(this.#source.current(ctx.callOptions()));
       let state = known?.session === session ? known.state : await this.#read(ctx);
       if (state.isSealed && state.baseRevision !== ownSeal) state = await this.#waitForFold(state, ctx);
       const layout = wanted ?? state.layout;
@@ -171,6 +172,7 @@ export class CounterWriter {
   }
 
   async #range(request: RangeRequest, ctx: OperationContext): Promise<readonly KeyValue[]> {
-    return (await ctx.race(this.#source.store.range(request, ctx.callOptions()))).kvs;
+    const { store } = this.#source;
+    return (await patiently(store, ctx, () => store.range(request, ctx.callOptions()))).kvs;
   }
 }

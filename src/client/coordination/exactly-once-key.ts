@@ -27,6 +27,7 @@ import { comparison, getOp, putOp, rangeAt, rangeRequest } from "../kv/requests.
 import { Turns } from "../kv/turns.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import type { Refused, Settled } from "../session/exactly-once-writer.ts";
+import { patiently } from "../session/preliminary-request.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { outcomeUnknown } from "./errors.ts";
 
@@ -158,7 +159,7 @@ export class ExactlyOnceKey {
   }
 
   #readInContext(ctx: OperationContext): Promise<Version> {
-    return ctx.race(this.read(ctx.callOptions()));
+    return patiently(this.#source.store, ctx, () => this.read(ctx.callOptions()));
   }
 
   async #swap(revision: number, value: ByteString, ctx: OperationContext, first?: Session): Promise<Settled> {

@@ -24,6 +24,7 @@ import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { isOutage, PreliminaryRequest } from "../session/preliminary-request.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { SharedState } from "../session/shared-state.ts";
 import { parseCounterValue } from "./counter.ts";
@@ -63,7 +64,7 @@ export class SnowflakeIds {
   readonly #prefix: ByteString;
   readonly #description: string;
   #worker: ClaimedWorker | null = null;
-  #preparing: Promise<void> | null = null;
+  readonly #preparing: PreliminaryRequest<void>;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
   constructor(source: SessionSource, name: string) {
@@ -71,6 +72,7 @@ export class SnowflakeIds {
     this.#source = source;
     this.#prefix = namePrefix("snowflake", name);
     this.#description = describeNamed("snowflake ids", name);
+    this.#preparing = new PreliminaryRequest(source.store, () => this.#prepare(), isOutage);
   }
 
   /** Returns the next ID, a positive integer below 2^63. */
@@ -79,12 +81,9 @@ export class SnowflakeIds {
     const first = this.#tryNext();
     if (first !== null) return first;
     using ctx = new OperationContext(this.#source.store.clock, { ...options, label: this.#description });
+    ctx.isPatient ||= options?.signal !== undefined;
     for (;;) {
-      // Concurrent callers share one `#prepare` call, which continues even if a caller times out or aborts.
-      this.#preparing ??= this.#prepare().finally(() => {
-        this.#preparing = null;
-      });
-      await ctx.race(this.#preparing);
+      await this.#preparing.join(ctx);
       const id = this.#tryNext();
       if (id !== null) return id;
     }

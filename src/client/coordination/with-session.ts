@@ -39,8 +39,8 @@ export async function withSession<T>(
 }
 
 /**
- * Obtains the first session. Only an initial `NO_LEADER` error starts retries. Any other is thrown at once, so that the
- * caller can distinguish a wrong address from an outage.
+ * Obtains the first session. With a timeout or a signal, `source` waits through an outage. Otherwise only `NO_LEADER`
+ * starts retries, and any other error is thrown at once, so that a wrong address cannot block the caller for ever.
  */
 async function firstSession(
   source: SessionSource,

@@ -32,6 +32,12 @@ export function setDefaultTimeout(store: Store, timeoutMs: number | undefined, o
  * or stall warning if the call has no `timeoutMs` or `signal`.
  */
 export function clusterContext(store: Store, options: ContextOptions = {}): OperationContext {
+  const ctx = withPolicy(store, options);
+  ctx.isPatient = !ctx.isNonBlocking;
+  return ctx;
+}
+
+function withPolicy(store: Store, options: ContextOptions): OperationContext {
   const policy = options.timeoutMs === undefined && options.signal === undefined ? policies.get(store) : undefined;
   if (policy === undefined || policy === Number.POSITIVE_INFINITY) return new OperationContext(store.clock, options);
   if (typeof policy === "number") return new OperationContext(store.clock, { ...options, timeoutMs: policy });

@@ -9,9 +9,10 @@
 import type { Scheduled } from "../../environment.ts";
 import { libraryKeysOf } from "../../shared/wire/session-keys.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
-import { OperationContext } from "../context/operation-context.ts";
+import { OperationContext, operationOf } from "../context/operation-context.ts";
 import { clientClosed } from "./errors.ts";
 import type { HolderCallbacks } from "./holder-callbacks.ts";
+import { PreliminaryRequest } from "./preliminary-request.ts";
 import { DEFAULT_TTL_MS, REVOKE_TIMEOUT_MS, Session, type SessionOptions, type SessionSource } from "./session.ts";
 
 /** A session for a lock's own TTL is closed after it has been unused for one to two of these intervals. */
@@ -39,25 +40,26 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   /** By TTL in whole seconds, which is what the store grants. */
   readonly #byTtl = new Map<number, TtlSession>();
   #session: Session | null = null;
-  #opening: Promise<Session> | null = null;
+  readonly #opening: PreliminaryRequest<Session>;
   #closed = false;
 
   constructor(store: Store, options: SessionOptions = {}, callbacks?: HolderCallbacks) {
     this.store = store;
     this.#options = options;
     this.#callbacks = callbacks;
+    this.#opening = new PreliminaryRequest(store, () => this.#open());
   }
 
   async current(options?: CallOptions): Promise<Session> {
     if (this.#closed) throw clientClosed();
     this.store.databaseServer?.activity.touch();
     if (this.#session?.check() === true) return this.#session;
-    // Concurrent callers share one attempt to open the session. It continues even if a caller times out or aborts.
-    this.#opening ??= this.#open().finally(() => {
-      this.#opening = null;
-    });
     using ctx = new OperationContext(this.store.clock, options);
-    return await ctx.race(this.#opening);
+    const operation = operationOf(options);
+    // Options without an operation are the application's, which can limit the wait with a signal too.
+    if (operation !== undefined) ctx.isPatient = operation.isPatient;
+    else ctx.isPatient ||= options?.signal !== undefined && !ctx.isNonBlocking;
+    return await this.#opening.join(ctx);
   }
 
   withTtl(ttlMs: number): SessionSource {
@@ -87,10 +89,10 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   }
 
   async #closeOwn(options: CallOptions): Promise<void> {
-    if (this.#opening !== null) {
+    if (this.#opening.attempt !== null) {
       const { timeoutMs = REVOKE_TIMEOUT_MS } = options;
       using ctx = new OperationContext(this.store.clock, { ...options, timeoutMs });
-      await ctx.race(this.#opening).catch(() => undefined);
+      await ctx.race(this.#opening.attempt).catch(() => undefined);
     }
     await this.#session?.close(options);
   }
@@ -114,7 +116,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
 
   async #closeIfIdle(seconds: number, entry: TtlSession): Promise<void> {
     const { shared } = entry;
-    const isInUse = (): boolean => shared.#opening !== null || shared.#session?.isInUse === true;
+    const isInUse = (): boolean => shared.#opening.isPending || shared.#session?.isInUse === true;
     const canClose = !isInUse() && !entry.wasUsed && !(await hasApplicationKeys(shared.#session));
     if (this.#closed) return;
     // A lock may have requested the session during the read.
@@ -127,6 +129,7 @@ export class SharedSession implements SessionSource, AsyncDisposable {
   }
 
   async #open(): Promise<Session> {
+    if (this.#closed) throw clientClosed();
     const session = await Session.open(this.store, this.#options);
     this.#session = session;
     if (this.#callbacks !== undefined) callbacksBySession.set(session, this.#callbacks);

@@ -1,6 +1,7 @@
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { Store } from "../connection/store.ts";
 import { hasCode, type OperationContext } from "../context/operation-context.ts";
+import { PreliminaryRequest } from "./preliminary-request.ts";
 import { SharedState } from "./shared-state.ts";
 
 const GRANT_ATTEMPTS = 3;
@@ -13,7 +14,7 @@ export const MAX_WRITES_PER_LEASE = 1_000;
 const SPREAD_STEP = (Math.sqrt(5) - 1) / 2;
 
 interface SharedLease {
-  readonly granting: Promise<LeaseId>;
+  readonly granting: PreliminaryRequest<LeaseId>;
   /** Null until the lease is granted. `until` is when it is no longer handed out, by the monotonic clock. */
   granted: { readonly id: LeaseId; readonly until: number } | null;
   writes: number;
@@ -31,6 +32,8 @@ export class TtlLeases {
   #current: SharedLease | null = null;
   /** Granted when half of the current lease is used, so that a burst of writes does not wait for it. */
   #next: SharedLease | null = null;
+  /** The leases whose grants calls are waiting for, oldest first. */
+  #awaited: SharedLease[] = [];
   /** From 0 to 1: where the TTL of the last lease of a burst lies in the permitted range. */
   #spread: number | null = null;
 
@@ -60,7 +63,12 @@ export class TtlLeases {
     const current = this.#usable() ?? this.#open((this.#current?.writes ?? 0) >= MAX_WRITES_PER_LEASE);
     this.#current = current;
     this.#use(current, writes);
-    return current.granted?.id ?? (await ctx.race(current.granting));
+    // After an outage, grants succeed in any order, but sends must keep theirs.
+    this.#awaited = this.#awaited.filter(({ granting }) => granting.isPending);
+    if (current.granted === null && !this.#awaited.includes(current)) this.#awaited.push(current);
+    for (const earlier of this.#awaited.filter((lease) => lease !== current))
+      if (earlier.granting.isPending) await earlier.granting.join(ctx);
+    return current.granted?.id ?? (await current.granting.join(ctx));
   }
 
   /**
@@ -95,15 +103,13 @@ export class TtlLeases {
       useMs *= (1 + this.#spread) / 2;
       marginMs *= 1 + this.#spread / 2;
     }
-    const granting = this.#grant(Math.ceil((this.#keepMs + useMs + marginMs) / 1_000)).then(({ id, sentAt }) => {
+    const granting = new PreliminaryRequest(this.#store, async () => {
+      const { id, sentAt } = await this.#grant(Math.ceil((this.#keepMs + useMs + marginMs) / 1_000));
       opened.granted = { id, until: sentAt + useMs };
       return id;
     });
     const opened: SharedLease = { granting, granted: null, writes: 0 };
-    granting.catch(() => {
-      if (this.#current === opened) this.#current = null;
-      if (this.#next === opened) this.#next = null;
-    });
+    granting.start();
     return opened;
   }
 

@@ -17,6 +17,7 @@
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
 import type { Caller } from "../context/caller.ts";
+import { OperationContext } from "../context/operation-context.ts";
 import { deleteOp, isAbsent, isCreatedAt, putOp } from "../kv/requests.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import { outcomeUnknown } from "../session/errors.ts";
@@ -44,8 +45,8 @@ export class SessionWriter {
   }
 
   /** Returns the batcher of the current session. */
-  async current(): Promise<TxnBatcher> {
-    const session = await this.#sessions.current();
+  async current(caller?: Caller): Promise<TxnBatcher> {
+    const session = await this.#sessions.current(caller instanceof OperationContext ? caller.callOptions() : undefined);
     if (this.#batcher?.session !== session) this.#batcher = new TxnBatcher(this.store, session, this.#prefix);
     return this.#batcher;
   }
@@ -55,7 +56,7 @@ export class SessionWriter {
    * @throws QuorateError `OUTCOME_UNKNOWN` if the session ends before the outcome is known
    */
   async write({ compare = [], success }: GuardedWrite, caller?: Caller): Promise<WriteResult> {
-    return await (await this.current()).add({ request: { compare, success, failure: [] }, caller });
+    return await (await this.current(caller)).add({ request: { compare, success, failure: [] }, caller });
   }
 
   /**
@@ -97,7 +98,7 @@ export class Ownership {
     { compare = [], success }: GuardedWrite,
     caller?: Caller,
   ): Promise<Ownership | null> {
-    const batcher = await writer.current();
+    const batcher = await writer.current(caller);
     const result = await batcher.add({
       request: {
         compare: [isAbsent(key), ...compare],

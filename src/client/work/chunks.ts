@@ -13,6 +13,7 @@ import type { OperationContext } from "../context/operation-context.ts";
 import { malformed } from "../kv/errors.ts";
 import { isCreatedAt, prefixEnd, rangeRequest } from "../kv/requests.ts";
 import type { Settled } from "../session/exactly-once-writer.ts";
+import { patiently } from "../session/preliminary-request.ts";
 import type { Session } from "../session/session.ts";
 import { MAX_OPS_PER_WRITE } from "../session/txn-batcher.ts";
 
@@ -74,7 +75,7 @@ export async function putChunks(
       `message is ${payload.length} bytes, limit is ${MAX_PAYLOAD_BYTES}; store the payload externally and send a reference`,
     );
   }
-  if (verify !== undefined) await ctx.race(verify());
+  if (verify !== undefined) await patiently(session.store, ctx, verify);
   const compare: Compare[] = [];
   const detach: RequestOp[] = [];
   const puts: { readonly key: ByteString; readonly settled: Promise<Settled> }[] = [];

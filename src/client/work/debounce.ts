@@ -25,6 +25,7 @@ import { messageOf } from "../context/error-message.ts";
 import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import { identifier, keyPart } from "../kv/names.ts";
 import { comparison, putOp, rangeRequest } from "../kv/requests.ts";
+import { patiently } from "../session/preliminary-request.ts";
 import { SharedState } from "../session/shared-state.ts";
 import { sharedLeases } from "../session/ttl-leases.ts";
 import { withdraw } from "../session/txn-batcher.ts";
@@ -188,7 +189,7 @@ async function writeOne(store: Store, key: ByteString, { options, write, ctx }: 
   const backoff = new Backoff(store.random, 2, 100);
   for (;;) {
     const lease = await leases.lease(ctx);
-    const [marker] = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs;
+    const [marker] = (await patiently(store, ctx, () => store.range(rangeRequest(key), ctx.callOptions()))).kvs;
     const isMarkerUnchanged = comparison(key, { modRevision: marker?.modRevision ?? 0 });
     try {
       const written = await write({

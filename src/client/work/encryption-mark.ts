@@ -10,6 +10,7 @@ import type { Store } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import { type Codec, decodeWith } from "../kv/codec.ts";
 import { checkPlaintextCodec, type Encryption, encryptionOf, keyIdOf, keyMissing } from "../kv/encryption.ts";
+import { patiently } from "../session/preliminary-request.ts";
 import { decodingError, isCiphertext, isKeyMissing, plaintextRefused, RAW } from "./message-encryption.ts";
 import type { Marked } from "./queue/store/format-version.ts";
 import { type StoredSettings, storedSettingsOf } from "./queue/store/stored-settings.ts";
@@ -19,6 +20,7 @@ const WHOLE_CIPHERTEXT = /^(?:[^:]+:){3}[0-9a-f]{8}:[^:]{56}/;
 
 export class EncryptionMark<Out> {
   readonly encryption: Encryption | undefined;
+  readonly #store: Store;
   readonly #description: string;
   readonly #codec: Codec<never, Out>;
   readonly #settings: StoredSettings;
@@ -26,6 +28,7 @@ export class EncryptionMark<Out> {
   constructor(store: Store, layout: Marked, description: string, codec: Codec<never, Out>) {
     checkPlaintextCodec(codec, description);
     this.encryption = encryptionOf(codec);
+    this.#store = store;
     this.#description = description;
     this.#codec = codec;
     this.#settings = storedSettingsOf(store, layout);
@@ -43,7 +46,9 @@ export class EncryptionMark<Out> {
     const settings = this.#settings;
     if (isPlaintext) {
       if (settings.isRequiredByClient) throw plaintextRefused(this.#description);
-      return settings.isEncrypted ? ctx.race(settings.verifyPlaintext(ctx.callOptions())) : undefined;
+      return settings.isEncrypted
+        ? patiently(this.#store, ctx, () => settings.verifyPlaintext(ctx.callOptions()))
+        : undefined;
     }
     return this.encryption && settings.beforeMessage(this.encryption, ctx);
   }

@@ -12,6 +12,7 @@ import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { PreliminaryRequest } from "../session/preliminary-request.ts";
 import { SharedState } from "../session/shared-state.ts";
 
 export interface PartitionCountOptions {
@@ -26,7 +27,7 @@ export interface PartitionCountOptions {
 export class PartitionCount {
   readonly #store: Store;
   readonly #options: PartitionCountOptions;
-  #verifying: Promise<void> | null = null;
+  readonly #verifying: PreliminaryRequest<void>;
   /**
    * The cluster generation in which the count was verified. A restored cluster may lack the key, so it is checked
    * again.
@@ -36,6 +37,7 @@ export class PartitionCount {
   constructor(store: Store, options: PartitionCountOptions) {
     this.#store = store;
     this.#options = options;
+    this.#verifying = new PreliminaryRequest(store, () => this.#verify());
   }
 
   /** Whether the count is already verified, so that callers can skip `verify`. */
@@ -49,10 +51,7 @@ export class PartitionCount {
    */
   async verify(ctx: OperationContext): Promise<void> {
     if (this.isVerified) return;
-    this.#verifying ??= this.#verify().finally(() => {
-      this.#verifying = null;
-    });
-    await ctx.race(this.#verifying);
+    await this.#verifying.join(ctx);
   }
 
   async #verify(): Promise<void> {

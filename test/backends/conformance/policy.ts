@@ -60,6 +60,23 @@ export function policy(suite: SuiteContext): void {
     await until(() => assert.equal(states.at(-1)?.is, "connected"));
   });
 
+  const firstCalls = {
+    lock: (q, name) => acquire(q, "lock", name),
+    semaphore: (q, name) => acquire(q, "semaphore", name),
+    election: (q, name) => q.election(name).campaign("a", LIMIT),
+    counter: (q, name) => q.counter(name).add(1, LIMIT),
+    rateLimiter: (q, name) => q.rateLimiter(name, { limit: 9, windowMs: 60_000 }).acquire(LIMIT),
+  };
+  for (const [primitive, call] of Object.entries(firstCalls)) {
+    suite.test(primitive, "a client's first call waits through an outage", async (name) => {
+      using proxy = await suite.proxy();
+      await using q = await suite.connect({}, proxy.port);
+      proxy.refuse(() => "");
+      await delay(1_000);
+      await Promise.all([call(q, name), delay(12_000).then(() => proxy.heal())]);
+    });
+  }
+
   const faults = {
     "a stall that lasts from before a renewal until after the next was due": async (proxy) => {
       await delay(0.25 * TTL_MS);

@@ -1,5 +1,6 @@
 /** Tests the failure policy that all brokers share. The tests run one at a time, because they need `fullProxy`. */
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import { eventually } from "../../support/eventually.ts";
 import { collect as collectAll, httpResponse, warningsAbout } from "../conformance/policy.ts";
 import type { MessageSuite } from "./context.ts";
@@ -8,6 +9,16 @@ import { becomes, collect, isConfirmed, LIMIT, next } from "./steps.ts";
 const PROXY_STATUSES = [404, 403, 502, 400, 401, 429, 503, 200];
 
 export function policy(suite: MessageSuite): void {
+  suite.test("a client's first call waits through an outage, beside one with a shorter timeout", async (name) => {
+    using proxy = await suite.fullProxy();
+    await using client = await suite.connect(suite.fixture.policy?.shortSilence, proxy.port);
+    proxy.refuse(() => "");
+    await delay(1_000);
+    const channel = suite.open(name, {}, client);
+    const short = assert.rejects(channel.send("short", { timeoutMs: 8_000 }), { code: "TIMEOUT" });
+    await Promise.all([channel.send("patient", LIMIT), short.then(() => proxy.heal())]);
+  });
+
   suite.test("a processor and a waiting send outlast a proxy's refusals, which are reported once", async (name) => {
     using proxy = await suite.fullProxy();
     using warnings = warningsAbout(proxy.port);

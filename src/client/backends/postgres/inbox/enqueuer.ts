@@ -186,6 +186,8 @@ export class Enqueuer {
       return { uniqueKey: write.uniqueKey, writes, ...idsOf({ ...call, what }, write, prefix) };
     });
     using ctx = clusterContext(this.#store, tryOnceIfZeroTimeout(options));
+    // The open transaction may hold the connection of a pooler that a request waits for, so that wait needs a limit.
+    ctx.isPatient &&= Number.isFinite(ctx.remainingMs);
     using warning = warnIfStarved(this.#store, call.what);
     // An expired ID must not count as a duplicate.
     if (this.#store.activity.isBehind) await ctx.raceKeepingAlive(this.#store.activity.catchUp(ctx));

@@ -1,12 +1,14 @@
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import type { CallOptions, KeyLimit } from "../../../connection/store.ts";
+import type { CallOptions, KeyLimit, Store } from "../../../connection/store.ts";
+import { operationOf } from "../../../context/operation-context.ts";
+import { patiently } from "../../../session/preliminary-request.ts";
 import type { Response, Statement } from "../connection/database.ts";
 import { MAX_KEY_BYTES } from "./wire.ts";
 
 const ACCEPTS_KEY: Statement = { name: "accepts_key", isProcedure: true, isWrite: false };
 const MAX_REMEMBERED = 64;
 
-interface Caller {
+interface Caller extends Store {
   call(what: string, statement: Statement, values: readonly unknown[], options?: CallOptions): Promise<Response>;
 }
 
@@ -27,8 +29,10 @@ export function keyLimitOf(store: Caller): KeyLimit {
   return {
     bytes: MAX_KEY_BYTES,
     accepts(key, options) {
+      const ctx = operationOf(options);
+      const send = (): Promise<boolean> => check(key, options);
       // Checks run one at a time, so that concurrent sends with one ordering key keep their order.
-      const checked = previous.then(() => check(key, options));
+      const checked = previous.then(() => (ctx === undefined ? send() : patiently(store, ctx, send)));
       previous = checked.catch(() => undefined);
       return checked;
     },

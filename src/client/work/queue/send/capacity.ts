@@ -15,6 +15,7 @@ import type { Store } from "../../../connection/store.ts";
 import { hasCode, isRetryable, type OperationContext } from "../../../context/operation-context.ts";
 import { monitorWait } from "../../../context/stuck-waits.ts";
 import { getOp, prefixRange } from "../../../kv/requests.ts";
+import { PreliminaryRequest } from "../../../session/preliminary-request.ts";
 import { queueFull } from "../../errors.ts";
 import { unservedCause } from "../../wait-causes.ts";
 import type { Layout } from "../store/layout.ts";
@@ -36,7 +37,8 @@ export class Capacity {
   /** Number of reservations whose sends have not yet succeeded or failed. */
   #inFlight = 0;
   #drained: PromiseWithResolvers<void> | null = null;
-  #counting: Promise<boolean> | null = null;
+  /** Resolves to true if the queue is full. */
+  readonly #counting: PreliminaryRequest<boolean>;
 
   /** @param description names the queue in error messages */
   constructor(store: Store, layout: Layout, prefixes: readonly ByteString[], description: string, maxLength: number) {
@@ -45,6 +47,7 @@ export class Capacity {
     this.#prefixes = prefixes;
     this.#description = description;
     this.#maxLength = maxLength;
+    this.#counting = new PreliminaryRequest(store, () => this.#count());
   }
 
   get isLimited(): boolean {
@@ -131,22 +134,14 @@ export class Capacity {
    */
   async #isFull(ctx: OperationContext, shouldWait: boolean): Promise<boolean> {
     try {
-      return await ctx.race(this.#count());
+      return await this.#counting.join(ctx);
     } catch (error) {
       if (!shouldWait || ctx.isDone || !isRetryable(error)) throw error;
       return true;
     }
   }
 
-  /** Counts the messages, sharing one request among concurrent callers. Resolves to true if the queue is full. */
-  #count(): Promise<boolean> {
-    this.#counting ??= this.#countNow().finally(() => {
-      this.#counting = null;
-    });
-    return this.#counting;
-  }
-
-  async #countNow(): Promise<boolean> {
+  async #count(): Promise<boolean> {
     if (this.#inFlight > 0) {
       this.#drained = Promise.withResolvers<void>();
       await this.#drained.promise;

@@ -3,6 +3,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
+import { patiently } from "../../../session/preliminary-request.ts";
 import { type DebounceAttempt, type Debounced, type DebouncedOptions, debounced } from "../../debounce.ts";
 import { withMessageId } from "../../result-aliases.ts";
 import type { Layout } from "../store/layout.ts";
@@ -27,7 +28,7 @@ export async function sendDebounced(
     const key = marker === undefined ? "" : `${layout.allDelayed}${marker.value}`;
     const isInWindow = marker !== undefined && layout.dueOf(key) > store.clock.wallClock();
     const [pending] = isInWindow
-      ? (await ctx.race(store.range(rangeRequest(key, { keysOnly: true }), ctx.callOptions()))).kvs
+      ? (await patiently(store, ctx, () => store.range(rangeRequest(key, { keysOnly: true }), ctx.callOptions()))).kvs
       : [];
     const { compare = [], success = [] } = pending === undefined ? {} : deletion(layout, pending).request;
     const extraOps = ({ messageId, dueMs = 0 }: MessageLocation): ExtraOps => ({

@@ -14,6 +14,7 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import type { Encryption } from "../../../kv/encryption.ts";
 import { type Reads, type Results, readNamed } from "../../../kv/multi-read.ts";
 import { getOp, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
+import { PreliminaryRequest, patiently } from "../../../session/preliminary-request.ts";
 import { SharedState } from "../../../session/shared-state.ts";
 import { SecretCheck } from "../../secrets/secret-check.ts";
 import { endsWithin } from "../../shutdown.ts";
@@ -51,6 +52,8 @@ export class StoredSettings {
   #readAt = Number.NEGATIVE_INFINITY;
   #pausedUntil = Number.NEGATIVE_INFINITY;
   #loading: Promise<void> | undefined;
+  /** Replaces a failed `load` for the sends that have waited for it. */
+  readonly #reloading: PreliminaryRequest<void>;
   readonly #writtenStages = new Set<Stage>();
   readonly #marking: { [Name in Stage]?: Promise<void> | undefined } = {};
   /** Later sends must not overtake these. */
@@ -60,6 +63,7 @@ export class StoredSettings {
     this.#store = store;
     this.#layout = layout;
     this.secrets = new SecretCheck(store, layout, this);
+    this.#reloading = new PreliminaryRequest(store, () => this.read({ timeoutMs: LOAD_TIMEOUT_MS }));
     this.#generation = clusterGeneration(store);
   }
 
@@ -185,7 +189,7 @@ export class StoredSettings {
 
   /**
    * Reads the mark before the first plain send, and again while it is set. The read runs beside `session`, which also
-   * takes a request at first. If it fails, the send's guard alone decides.
+   * takes a request at first. If the store refuses it, the send's guard alone decides.
    * @throws QuorateError `ENCRYPTION_KEY_MISSING`
    */
   beforePlainSend<T>(session: Promise<T>, ctx: OperationContext): Promise<T> {
@@ -213,7 +217,7 @@ export class StoredSettings {
     const stage = stageOf(encryption);
     return ctx.race(marking).then(async () => {
       if (stage !== "allowPlaintext" || this.#writtenStages.has(stage)) return;
-      await recordRollout(this.#store, this.#layout, stage, ctx.callOptions());
+      await patiently(this.#store, ctx, () => recordRollout(this.#store, this.#layout, stage, ctx.callOptions()));
     });
   }
 
@@ -233,6 +237,7 @@ export class StoredSettings {
       // The session may fail first, and its error says more about an outage.
       const result = await session;
       await ctx.race(loading ?? this.#loading ?? Promise.resolve());
+      if (!this.isYoungerThan(Number.POSITIVE_INFINITY)) await this.#reloading.join(ctx).catch(() => ctx.throwIfDone());
       this.#checkPlaintext();
       return result;
     } finally {

@@ -7,6 +7,7 @@ import { period } from "../../../../shared/arguments/times.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
+import { patiently } from "../../../session/preliminary-request.ts";
 import { type DebounceAttempt, type Debounced, type DebouncedOptions, debounced, delayOf } from "../../debounce.ts";
 import { encodeJson, type Job, type TaskReference } from "../state/record.ts";
 import { absentTask, type StoredTask } from "../state/stage.ts";
@@ -35,7 +36,10 @@ export function submitDebounced(
     isMarkerUnchanged,
     putMarker,
   }: DebounceAttempt): Promise<Debounced | null> => {
-    const pending = marker === undefined ? null : await readPending(typeContext, marker, after, ctx);
+    const pending =
+      marker === undefined
+        ? null
+        : await patiently(typeContext.store, ctx, () => readPending(typeContext, marker, after, ctx));
     const id = pending?.id ?? job.id;
     const deadline = job.queueMs === undefined ? undefined : await timeouts.deadline(delayMs + job.queueMs, ctx);
     const extraOps = { compare: [isMarkerUnchanged], success: [putMarker(encodeJson(id))] };

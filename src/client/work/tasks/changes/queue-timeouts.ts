@@ -11,6 +11,7 @@ import type { CallOptions } from "../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import type { StagedPut } from "../../../kv/staging.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
+import { patiently } from "../../../session/preliminary-request.ts";
 import { SharedState } from "../../../session/shared-state.ts";
 import { TtlLeases } from "../../../session/ttl-leases.ts";
 import type { Deadline } from "../state/events.ts";
@@ -46,7 +47,7 @@ export class QueueTimeouts {
       const event = { type: "setDeadline", deadline: await this.deadline(ms, ctx) } as const;
       const change = changeOf(typeContext, absentTask(typeContext, id), event);
       try {
-        return change !== null && (await commit(typeContext, [change], ctx));
+        return change !== null && (await patiently(typeContext.store, ctx, () => commit(typeContext, [change], ctx)));
       } catch (error) {
         // Retry with a new lease if this one has expired or the response was lost. Repeating the write only replaces
         // the key.

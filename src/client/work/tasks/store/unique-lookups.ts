@@ -7,6 +7,7 @@ import type { InTrace } from "../../../../shared/tracing/in-trace.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
+import { patiently } from "../../../session/preliminary-request.ts";
 import { decodeMarker, holderKeys } from "../state/unique-marker.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
@@ -48,7 +49,8 @@ export class UniqueLookups {
       const [first, ...others] = batch;
       if (first === undefined) continue;
       try {
-        const found = await first.inTrace(() => this.#readBatch(batch, first.ctx));
+        const read = (): Promise<Found> => this.#readBatch(batch, first.ctx);
+        const found = await first.inTrace(() => patiently(this.#typeContext.store, first.ctx, read));
         for (const { resolve } of batch) resolve(found);
       } catch (error) {
         // The requests had the first caller's timeout and signal.
