@@ -1,4 +1,5 @@
 /** Finds Node's global dispatcher, and wraps a dispatcher so that a `fetch` takes part in a connection race. */
+import { isError } from "../../../errors.ts";
 import { type Connection, overtaken } from "../registry/connection-race.ts";
 
 export interface Dispatcher {
@@ -17,6 +18,19 @@ export function findGlobalDispatcher(version: 1 | 2 = 1): Dispatcher | undefined
   // Node loads undici lazily, on the first access to one of its globals.
   void globalThis.Response;
   return Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) as Dispatcher | undefined;
+}
+
+/**
+ * A wrapper of the global `fetch` may have a default dispatcher for a private CA, which ours replaces. That cannot be
+ * detected, so a TLS failure gets a `hint`. Its message stays, because programs compare it.
+ */
+export function hintAtDispatcher(error: unknown): void {
+  if (!isError(error) || !isError(error.cause)) return;
+  if (!/CERT|^ERR_(SSL|TLS)_|^UNABLE_TO_VERIFY/.test(String(Reflect.get(error.cause, "code")))) return;
+  const hint =
+    "if a wrapper of the global fetch sets a default dispatcher, pass that dispatcher with the request, " +
+    "or give serviceFetch the option fetch: (url, init) => fetch(url, init)";
+  Reflect.set(error, "hint", hint);
 }
 
 /** Returns `init` with a dispatcher that asks `connection` before it sends. Without undici, `init` is unchanged. */

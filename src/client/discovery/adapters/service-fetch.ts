@@ -16,7 +16,7 @@ import type { ServiceDiscovery } from "../registry/discovery.ts";
 import type { Instance } from "../registry/instance.ts";
 import { headerName, registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
-import { withConnection } from "./fetch-dispatcher.ts";
+import { hintAtDispatcher, withConnection } from "./fetch-dispatcher.ts";
 import { headerOf, isIdempotent, urlAt } from "./http-request.ts";
 import { sendOnce } from "./send-once.ts";
 
@@ -102,7 +102,9 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
       if (error instanceof StatusError) return error.response as Response;
       // Like `fetch`, reject with the abort reason.
       if (signal?.aborted === true) throw signal.reason;
-      throw error instanceof PossiblyDelivered ? error.cause : error;
+      const failure = error instanceof PossiblyDelivered ? error.cause : error;
+      if (send === fetch && !("dispatcher" in init)) hintAtDispatcher(failure);
+      throw failure;
     }
   }
 
