@@ -26,7 +26,7 @@ export interface OverloadTarget {
 
 export interface OverloadOptions {
   readonly start: () => Promise<OverloadTarget>;
-  /** The most connections that may be open on all links together, and the most that an overload may open. */
+  /** The most connections that may be open on all links together, and the most that a lasting overload may open. */
   readonly maxConnections: number;
   /** The deadline of each call, which also scales the scenarios. Default 2,000. */
   readonly timeoutMs?: number;
@@ -95,10 +95,11 @@ export function describeOverload(name: string, options: OverloadOptions): void {
 
     it("completes 70% of its capacity at twice the capacity, with bounded connections and memory", async (t) => {
       const bytesBefore = retainedBytes();
-      const openedBefore = total("opened");
       load.run(2 * capacity);
       // A FIFO queue takes two deadlines to grow so long that every call in it is late.
       await sleep(4 * timeoutMs);
+      // Until the limit begins, requests can time out in flight, which closes their HTTP connections.
+      const openedBefore = total("opened");
       const { completedPerSecond, summary } = await load.observe(4 * timeoutMs);
       const opened = total("opened") - openedBefore;
       const growth = retainedBytes() - bytesBefore;

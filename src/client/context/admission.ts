@@ -19,6 +19,11 @@ export interface TimeBudget {
   readonly spentMs?: number;
 }
 
+/** The whole timeout, including the part that has passed. */
+export function timeoutOf({ budgetMs, spentMs = 0 }: TimeBudget): number {
+  return spentMs + budgetMs;
+}
+
 /** The operation to which a request belongs. */
 export const OPERATION: unique symbol = Symbol("operation");
 

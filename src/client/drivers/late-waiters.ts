@@ -22,7 +22,9 @@ interface Queue {
   readonly waiters: Map<OperationContext, Waiter>;
   newest: Waiter | null;
   calls: number;
+  /** The lower latency of the last two round trips, so that one pause does not raise it. */
   responseMs: number;
+  lastResponse: { readonly at: number; readonly ms: number };
   hasMissed: boolean;
 }
 
@@ -46,6 +48,7 @@ export class LateWaiters {
       newest: null,
       calls: 0,
       responseMs: 0,
+      lastResponse: { at: -Infinity, ms: 0 },
       hasMissed: false,
     };
     this.#queues.set(key, queue);
@@ -70,7 +73,10 @@ export class LateWaiters {
   /** Records how long a claim waited for the server's first response. */
   responded(key: string, ms: number): void {
     const queue = this.#queues.get(key);
-    if (queue !== undefined) queue.responseMs = ms;
+    const at = this.#clock.now();
+    if (queue === undefined || at - ms < queue.lastResponse.at) return;
+    queue.responseMs = Math.min(ms, queue.lastResponse.ms);
+    queue.lastResponse = { at, ms };
   }
 
   /** Call this just before the resource's queue advances. */

@@ -131,6 +131,9 @@ for (const latencyMs of [600, 1_200]) {
 test("an abandoned claim counts as load until its request ends", async () => {
   const world = new FakeWorld();
   const { q, backend } = world.connect();
+  // A near server gets a burst in parts.
+  backend.delayMs = () => 20;
+  await world.runUntil(q.counter("a").get());
   backend.delayMs = () => 300;
   const stop = new AbortController();
   const { signal } = stop;

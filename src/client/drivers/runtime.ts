@@ -1,6 +1,7 @@
 import type { Clock, Random, Scheduled } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
+import { BurstGuard } from "../connection/overload/burst-guard.ts";
 import { SendWindow } from "../connection/overload/send-window.ts";
 import type { ProgressMonitor } from "../connection/progress-monitor.ts";
 import type { CallOptions } from "../connection/store.ts";
@@ -20,8 +21,6 @@ import { Activity, isTransient } from "./policy/failure-policy.ts";
 
 /** The default time limit of a call that does not wait for other clients. */
 const CALL_TIMEOUT_MS = 5_000;
-/** Renewals may share a connection with other calls, so a burst is sent only as fast as responses justify. */
-const INITIAL_WINDOW = 32;
 
 export function bounded(options: CallOptions): CallOptions {
   return options.timeoutMs === undefined ? { ...options, timeoutMs: CALL_TIMEOUT_MS } : options;
@@ -57,7 +56,7 @@ export class Runtime {
     this.random = random;
     this.holders = new HolderLookup(clock);
     this.lateWaiters = new LateWaiters(clock);
-    this.window = new SendWindow(clock, INITIAL_WINDOW);
+    this.window = new SendWindow(clock, new BurstGuard());
     this.callbacks = new HolderCallbacks(clock);
     this.progress = backend.progress;
     this.progress.pingWith((ctx) => backend.ping(ctx));

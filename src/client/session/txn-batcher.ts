@@ -41,8 +41,7 @@ import {
 } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { BlockedError } from "../connection/errors.ts";
-import { AdaptiveLimit } from "../connection/overload/adaptive-limit.ts";
-import { LoadShedder } from "../connection/overload/load-shedder.ts";
+import { Pacer, type TimedPublish } from "../connection/overload/pacer.ts";
 import type { Store } from "../connection/store.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
@@ -83,7 +82,7 @@ export interface WriteResult {
  * Not an object literal: after a bulk send, V8 would allocate those in its old generation, where each retains its request
  * and response until a full garbage collection.
  */
-class PendingWrite implements Tally {
+class PendingWrite implements Tally, TimedPublish {
   bytes = 0;
   readonly ops: number;
   readonly keys: ByteString[] = [];
@@ -101,7 +100,7 @@ class PendingWrite implements Tally {
   queuedAt = 0;
   budgetMs = Infinity;
   spentMs = 0;
-  isShed = false;
+  state: TimedPublish["state"] = "queued";
 
   constructor(write: BatchedWrite, caller: Caller | undefined, awaitsSpace: boolean) {
     this.write = write;
@@ -123,8 +122,6 @@ const GROUP_SIZE = 32;
 const NO_SPACE_PAUSE_MS = 500;
 /** The longest delay between retries of a blocked write. */
 const BLOCKED_PAUSE_MS = 250;
-/** The unit in which the `AdaptiveLimit` counts the writes in flight. */
-const LOAD_BYTES = 2048;
 
 export class TxnBatcher {
   readonly session: Session;
@@ -138,9 +135,7 @@ export class TxnBatcher {
   #pending: PendingWrite[] = [];
   #writesInFlight = 0;
   #bytesInFlight = 0;
-  readonly #slotCount: number;
-  readonly #limit = new AdaptiveLimit(1);
-  readonly #shedder = new LoadShedder();
+  readonly #pacer: Pacer;
   readonly #scheduled = { afterEvent: false, soon: false };
 
   /**
@@ -153,7 +148,7 @@ export class TxnBatcher {
     this.#store = store;
     this.session = session;
     this.#prefix = prefix;
-    this.#slotCount = slots;
+    this.#pacer = new Pacer(slots);
     this.#slots = Array.from({ length: slots }, (_, slot) => slot);
   }
 
@@ -196,7 +191,7 @@ export class TxnBatcher {
     pending.budgetMs = ctx?.budgetMs ?? Infinity;
     pending.spentMs = ctx?.spentMs ?? 0;
     ctx?.onEnd((reason) =>
-      reject(pending.isShed || withdraw(this.#pending, pending) ? reason : outcomeUnknown("a write", reason)),
+      reject(pending.state === "shed" || withdraw(this.#pending, pending) ? reason : outcomeUnknown("a write", reason)),
     );
     if (!this.#scheduled[when]) {
       this.#scheduled[when] = true;
@@ -240,57 +235,49 @@ export class TxnBatcher {
       if (slot === undefined) return;
       for (const addWrites of this.beforeBatch) addWrites();
       const { clock } = this.#store;
-      const sentAt = clock.now();
-      this.#shed(sentAt);
-      const batch = this.#takeBatch((LOAD_BYTES * this.#limit.at(sentAt)) / this.#slotCount);
+      const request = this.#pacer.begin(clock.now(), this.#pending.at(-1), this.#bytesInFlight);
+      const batch = this.#takeBatch();
+      if (batch.length === 0) return void this.#slots.push(slot);
       const bytes = batch.reduce((sum, pending) => sum + pending.bytes, 0);
-      const budgetMs = batch.reduce((least, pending) => Math.min(least, pending.spentMs + pending.budgetMs), Infinity);
       this.#bytesInFlight += bytes;
-      const flight = { sentAt, load: this.#bytesInFlight / LOAD_BYTES, budgetMs };
       this.#writesInFlight += batch.length;
       const inTrace = batch[0]?.inTrace ?? outsideTrace;
       void inTrace(() => this.#run(batch, slot)).finally(() => {
         this.#writesInFlight -= batch.length;
         this.#bytesInFlight -= bytes;
-        this.#limit.responded(flight, clock.now());
+        this.#pacer.responded(clock.now(), request);
         this.#slots.push(slot);
         this.#start();
       });
     }
-    this.#shedder.queueEmptied();
-  }
-
-  /** Removes the writes that would be late. Each is rejected at its deadline. */
-  #shed(now: number): void {
-    const newest = this.#pending.at(-1);
-    if (newest === undefined || this.#limit.at(now) === Infinity) return;
-    this.#pending = this.#pending.filter((pending) => {
-      pending.isShed = pending.blocked === null && this.#shedder.sheds(pending, newest, this.#limit.latencyMs, now);
-      return !pending.isShed;
-    });
   }
 
   /**
    * Removes and returns the longest prefix of the pending writes that fits in one transaction without writing a key
-   * twice. Taking a prefix preserves their order.
+   * twice. Taking a prefix preserves their order. A write that is shed is removed too, and is rejected at its deadline.
    */
-  #takeBatch(maxBytes: number): readonly PendingWrite[] {
+  #takeBatch(): readonly PendingWrite[] {
     const capacity = new TxnCapacity();
-    let count = 0;
+    const batch: PendingWrite[] = [];
+    let shed = 0;
     let weight = 0;
-    let bytes = 0;
     for (const pending of this.#pending) {
+      const verdict = this.#pacer.admit(pending, pending.bytes);
+      if (verdict === "wait") break;
+      if (verdict === "shed") {
+        shed += 1;
+        continue;
+      }
+      const count = batch.length;
       weight += pending.write.weight ?? 1;
-      if (bytes >= maxBytes) break;
-      bytes += pending.bytes;
-      const isAlone = pending.blocked !== null || this.#pending[0]?.blocked !== null;
-      if (count > 0 && (isAlone || weight > MAX_BATCH_WRITES)) break;
+      if (count > 0 && (pending.blocked !== null || batch[0]?.blocked !== null || weight > MAX_BATCH_WRITES)) break;
       const width = Math.min(count + 1, Math.ceil((count + 1) / GROUP_SIZE) + GROUP_SIZE);
       // The session's marker is one more operation.
       if (!capacity.add(pending, pending.write, width + 1)) break;
-      count += 1;
+      batch.push(pending);
     }
-    return this.#pending.splice(0, count);
+    this.#pending.splice(0, batch.length + shed);
+    return batch;
   }
 
   async #run(batch: readonly PendingWrite[], slot: number): Promise<void> {

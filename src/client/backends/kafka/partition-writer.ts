@@ -3,11 +3,11 @@
  * so the broker stores each record once and in order.
  */
 
+import type { Pacer, TimedPublish } from "../../connection/overload/pacer.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { Published } from "../../work/topics/publisher.ts";
 import { isKafkaError, unconfirmed } from "./errors.ts";
 import { formatOffset } from "./layout.ts";
-import type { Pacer, TimedPublish } from "./pacer.ts";
 import type { Peer } from "./peer.ts";
 import { AT, encodeBatch, type KafkaRecord } from "./records.ts";
 import type { KafkaCompression } from "./types.ts";

@@ -1,20 +1,34 @@
 /**
- * Estimates how much work may be in flight without forming a long queue in sockets or at the server, where the client
- * can neither withdraw it nor send a renewal ahead of it.
+ * Decides whether a call is sent or waits in the client. `docs/internals/overload.md` explains the policy.
  *
- * There is no limit until latency is high and has kept rising. High latency alone proves nothing: a distant server or a
- * slow disk needs more work in flight, not less. The first slow response therefore sets a baseline, and the limit is the
- * load that would take twice as long (Little's law).
+ *     open ──(latency keeps rising)──▶ trial ──(less load was faster)──▶ limited
+ *       ▲                                │                                  │
+ *       └──────(it was just as slow)─────┴─────────(no call waits)──────────┘
+ *
+ * Latency alone proves nothing, so a limit needs an experiment. A trial lets most requests in flight finish, and then
+ * sends a probe. If that is faster, the others were waiting behind each other.
  */
-import type { TimeBudget } from "../../context/admission.ts";
+import { type TimeBudget, timeoutOf } from "../../context/admission.ts";
+import { followsLoad, LatencyRise, type Rise, type Sample } from "./latency-rise.ts";
+import { DANGER_MS, SaturationLimit, type Sender } from "./saturation-limit.ts";
 
-/** A faster response shows that there is no queue. */
-const SLOW_MS = 250;
-export const MIN_LIMIT = 4;
-/** The limit is lifted after this long without a slow response. */
-const FORGET_MS = 30_000;
-/** The most that a slow response adds to a permanent limit. A jump would send a burst, which may need new connections. */
-const MAX_STEP = 0.5;
+/** In a rise this steep, the requests were sent almost together. Only a queue answers those one after another. */
+const QUEUE_SLOPE = 10;
+/** A steeper rise is rare without a queue, and would soon be dangerous with one. */
+const GRADUAL_SLOPE = 1.1;
+/** A trial lowers the load to this part, and expects the latency to fall below `TRIAL_LATENCY` of what it was. */
+const TRIAL_LOAD = 1 / 4;
+const TRIAL_LATENCY = 0.8;
+/** Replaces that load once requests have timed out, because those may still be queued. */
+const BLIND_LOAD = 2;
+/** At a higher latency, a trial would delay calls so much that it needs an urgent reason. */
+const CHEAP_TRIAL_MS = 500;
+/** The part of a call's budget that a trial and the request may use together. */
+const BUDGET_MARGIN = 0.9;
+/** Timeouts that begin abruptly may be those of a pause. They start a trial only if they last this long. */
+const PAUSE_MS = 10_000;
+/** The longest time for which the result of a trial counts without new evidence. */
+const MEMORY_MS = 30_000;
 
 export interface Flight extends TimeBudget {
   readonly sentAt: number;
@@ -22,88 +36,176 @@ export interface Flight extends TimeBudget {
   readonly load: number;
 }
 
+interface Trial {
+  readonly state: "trial";
+  /** The load and the latency before the trial. */
+  readonly before: Sample;
+  /** How long a call with this budget can wait for the trial. */
+  readonly slackMs: (budgetMs: number) => number;
+  deadline: number;
+  probedAt: number;
+  /** Whether requests have timed out. A slow probe may then have waited behind them, so it does not end the trial. */
+  isBlind: boolean;
+}
+
+interface Limited {
+  readonly state: "limited";
+  readonly limit: SaturationLimit;
+  readonly since: number;
+  /** When a call last waited, or latency rose. */
+  neededAt: number;
+  isHolding: boolean;
+}
+
 export class AdaptiveLimit {
-  /** The latency of the last response. */
-  latencyMs = 0;
-  /** The load of the last response. */
-  #load = 0;
-  readonly #samples: number;
-  readonly #isAlwaysLimited: boolean;
-  #limit: number;
-  #baselineMs = Infinity;
-  #slowAt = 0;
-  #lateInARow = 0;
-  /** The response that first lowered the limit in the current series of late ones. */
-  #cut: { readonly at: number; readonly load: number; readonly latencyMs: number } | null = null;
+  readonly #sender: Sender;
+  readonly #rise: LatencyRise;
+  #lastRise: Rise | null = null;
+  #phase: Trial | Limited | null = null;
+  /** The last trial that found the server only slow. It counts until the server is faster again. */
+  #refuted: Trial | null = null;
+  /** The current series of timeouts. It ends when responses have used up its `lead`. */
+  #timeouts = { lead: 0, since: 0, lastAt: -Infinity };
 
-  /**
-   * @param samples how many consecutive responses must be late before the limit falls
-   * @param initialLimit if finite, the limit is never lifted and rises only with responses, so it also bounds a burst
-   */
-  constructor(samples: number, initialLimit: number = Infinity) {
-    this.#limit = initialLimit;
-    this.#isAlwaysLimited = initialLimit !== Infinity;
-    this.#samples = samples;
+  constructor(sender: Sender) {
+    this.#sender = sender;
+    this.#rise = new LatencyRise(sender.samples);
   }
 
-  at(now: number): number {
-    if (!this.#isAlwaysLimited && now - this.#slowAt > FORGET_MS) this.#limit = Infinity;
-    return this.#limit;
+  get isOpen(): boolean {
+    return this.#phase === null;
   }
 
-  /** @param meanLoad the average work in flight since `flight` was sent */
-  responded(flight: Flight, now: number, meanLoad: number = flight.load): void {
-    const { sentAt } = flight;
-    // A permanent limit counts work of several requests, which later work delays too. At the lowest limit, any further
-    // load consists of releases and probes, and must not keep the baseline from rising.
-    const canFall = this.#isAlwaysLimited && this.#limit > MIN_LIMIT;
-    const load = canFall ? meanLoad : flight.load;
-    const timeoutMs = (flight.spentMs ?? 0) + flight.budgetMs;
-    const latencyMs = Math.max(1, now - sentAt);
-    const slowMs = Math.min(SLOW_MS, timeoutMs / 4);
-    // A response that takes much of the timeout lowers a permanent limit at once, and does not raise the baseline.
-    const isAtRisk = canFall && latencyMs > timeoutMs / 3;
-    const isUnrelatedToLoad = !isAtRisk && this.#isUnrelatedToLoad(sentAt, load, latencyMs);
-    this.latencyMs = latencyMs;
-    this.#load = load;
-    if (latencyMs < slowMs) {
-      // Under a limit, the next slow response is no baseline: it follows from raising the limit.
-      this.#baselineMs = this.#limit === Infinity ? Infinity : slowMs;
-      this.#raise((load * 2 * slowMs) / latencyMs);
-      return;
+  /** The latency to expect under the limit, or 0 if there is none. */
+  get latencyMs(): number {
+    return this.#phase?.state === "limited" ? this.#phase.limit.latencyMs : 0;
+  }
+
+  /** When the current trial ends at the latest, if there is one. */
+  get trialEndsAt(): number | undefined {
+    return this.#phase?.state === "trial" ? endOf(this.#phase) : undefined;
+  }
+
+  /** Call this before a call may have to wait. A trial ends before it could make the call late. */
+  arrived({ budgetMs }: TimeBudget, now: number): void {
+    const trial = this.#phase;
+    if (trial?.state !== "trial") return;
+    const isLateAnyway = budgetMs < trial.before.latencyMs + 1;
+    if (!isLateAnyway) trial.deadline = Math.min(trial.deadline, now + trial.slackMs(budgetMs));
+  }
+
+  /** Whether more work may be sent while `load` is in flight. */
+  admits(load: number, now: number): boolean {
+    const phase = this.#phaseAt(now);
+    if (phase === null) return true;
+    if (phase.state === "limited") {
+      if (phase.isHolding || load >= phase.limit.value) phase.neededAt = now;
+      phase.isHolding = load >= phase.limit.value;
+      return !phase.isHolding;
     }
-    this.#slowAt = now;
-    if (latencyMs < this.#baselineMs || isUnrelatedToLoad) this.#baselineMs = latencyMs;
-    const baselineMs = this.#baselineMs;
-    const goalMs = baselineMs + Math.min(baselineMs, Math.max(baselineMs / 4, (timeoutMs - baselineMs) / 4));
-    const highest = this.#isAlwaysLimited ? this.#limit + MAX_STEP : Infinity;
-    const fitting = Math.min(highest, (load * goalMs) / latencyMs);
-    if (latencyMs <= goalMs) this.#raise(fitting);
-    else if (isAtRisk) this.#limit = Math.max(MIN_LIMIT, Math.min(this.#limit, fitting));
-    else if (++this.#lateInARow >= this.#samples) {
-      this.#limit = Math.max(MIN_LIMIT, fitting);
-      this.#cut ??= { at: now, load, latencyMs };
+    if (load >= (phase.isBlind ? BLIND_LOAD : TRIAL_LOAD * phase.before.load)) return false;
+    phase.probedAt = Math.min(phase.probedAt, now);
+    return true;
+  }
+
+  /** Records that a call was shed. */
+  shed(now: number): void {
+    if (this.#phase?.state === "limited") this.#phase.neededAt = now;
+  }
+
+  /** @param isLate whether the request was a batch, and all of its calls have timed out */
+  responded(flight: Flight, now: number, isLate = false): void {
+    const { sentAt, load } = flight;
+    const [phase, latencyMs, timeoutMs] = [this.#phaseAt(now), Math.max(1, now - sentAt), timeoutOf(flight)];
+    const response = { sentAt, load, latencyMs };
+    // A trial may have had to end before its probe could return.
+    const trial = phase?.state === "trial" ? phase : this.#refuted;
+    const isFast = trial !== null && latencyMs < TRIAL_LATENCY * trial.before.latencyMs;
+    if (isFast) this.#refuted = null;
+    let rise = this.#rise.add(response, timeoutMs, this.#timeouts.lead >= this.#sender.samples);
+    // Requests that have timed out are missing from the load.
+    if (rise !== null && !followsLoad(rise.from, rise.to) && this.#timeouts.lastAt < sentAt) rise = null;
+    if (phase?.state === "limited") {
+      if (rise !== null) phase.neededAt = now;
+      phase.limit.responded(response, timeoutMs, now);
+    } else if (isFast && sentAt >= trial.probedAt && sentAt < endOf(trial)) {
+      this.#startLimit(trial.before, latencyMs, timeoutMs, now);
+    } else if (rise !== null && rise.minSlope >= QUEUE_SLOPE) {
+      const { from } = rise;
+      const perMs = Math.max(load / latencyMs, (load - from.load) / (latencyMs - from.latencyMs));
+      this.#startLimit({ load: perMs * latencyMs, latencyMs }, from.latencyMs, timeoutMs, now);
+    } else {
+      this.#lastRise = rise ?? this.#lastRise;
+      if (isLate) this.timedOut(flight, now, this.#sender.samples);
+      else if (this.#timeouts.lead > 0) this.#timeouts.lead -= this.#sender.samples / 2;
+      if (rise !== null && this.#phase === null) this.#onRise(rise, flight, now);
     }
   }
 
-  /** Records work that missed its deadline. It may still occupy the link. */
-  timedOut({ load }: Flight, now: number): void {
-    if (load <= MIN_LIMIT || ++this.#lateInARow < this.#samples) return;
-    this.#slowAt = now;
-    this.#limit = Math.max(MIN_LIMIT, Math.min(this.#limit, load / 2));
+  /** Records a request that was sent, and missed its deadline. */
+  timedOut({ sentAt }: Flight, now: number, weight = 1): void {
+    const [phase, rise, { samples }] = [this.#phaseAt(now), this.#lastRise, this.#sender];
+    if (phase?.state === "limited") return phase.limit.timedOut(sentAt, now);
+    const [old, latencyMs] = [this.#timeouts, Math.max(1, now - sentAt)];
+    const continues = old.lead > 0 && sentAt - old.lastAt <= latencyMs;
+    const [lead, since] = continues ? [Math.min(old.lead + weight, 2 * samples), old.since] : [weight, now];
+    this.#timeouts = { lead, since, lastAt: now };
+    if (phase !== null) phase.isBlind = true;
+    if (phase !== null || lead < samples) return;
+    if (rise !== null && leadsTo(rise, sentAt, latencyMs))
+      this.#startTrial({ load: rise.to.load, latencyMs }, latencyMs * (1 + rise.maxSlope), () => 0, now);
+    else if (sentAt - since >= PAUSE_MS) this.#startTrial({ load: 1, latencyMs }, now - since, () => 0, now);
   }
 
-  #raise(limit: number): void {
-    this.#limit = Math.max(this.#limit, limit);
-    this.#lateInARow = 0;
-    this.#cut = null;
+  /** Starts a trial while it is cheap, or when the rise is about to cost the client its session. */
+  #onRise({ to, minSlope, maxSlope }: Rise, { budgetMs }: TimeBudget, now: number): void {
+    const isRefuted = this.#refuted !== null && now - this.#refuted.probedAt < MEMORY_MS;
+    const drainMs = to.latencyMs * (1 + maxSlope);
+    // If the server is only becoming slower, it continues to do so while a call waits.
+    const growth = 1 + Math.min(maxSlope, GRADUAL_SLOPE);
+    const slackMs = (budget: number): number => {
+      const spareMs = (BUDGET_MARGIN * budget) / growth - to.latencyMs;
+      // A shorter trial would end before its probe is sent.
+      return spareMs < (growth - 1 / 2) * to.latencyMs ? 0 : spareMs;
+    };
+    const isDangerous = to.latencyMs * (1 + minSlope) >= DANGER_MS;
+    if (!isRefuted && (isDangerous || minSlope > GRADUAL_SLOPE)) this.#startTrial(to, drainMs, () => Infinity, now);
+    else if (slackMs(budgetMs) > 0 && (isDangerous || (!isRefuted && to.latencyMs <= CHEAP_TRIAL_MS)))
+      this.#startTrial(to, drainMs, slackMs, now);
   }
 
-  /** Whether the response was slow with almost no load, much slower with the same load, or as slow as before with much less. */
-  #isUnrelatedToLoad(sentAt: number, load: number, latencyMs: number): boolean {
-    if (load <= MIN_LIMIT) return true;
-    if (this.#limit === Infinity && load <= 1.2 * this.#load && latencyMs >= 1.5 * this.latencyMs) return true;
-    const cut = this.#cut;
-    return cut !== null && sentAt >= cut.at && load <= 0.7 * cut.load && latencyMs >= 0.9 * cut.latencyMs;
+  /** @param drainMs the time that the requests in flight are expected to need */
+  #startTrial(before: Sample, drainMs: number, slackMs: Trial["slackMs"], now: number): void {
+    this.#phase = { state: "trial", before, slackMs, deadline: now + 2 * drainMs, probedAt: Infinity, isBlind: false };
   }
+
+  #startLimit(saturated: Sample, fastMs: number, timeoutMs: number, now: number): void {
+    const latencyMs = Math.max(Math.min(fastMs, timeoutMs / 3), this.#sender.targetMs(timeoutMs));
+    const limit = new SaturationLimit(this.#sender, saturated, latencyMs, now);
+    this.#phase = { state: "limited", limit, since: now, neededAt: now, isHolding: false };
+    this.#timeouts.lead = 0;
+  }
+
+  #phaseAt(now: number): Trial | Limited | null {
+    const phase = this.#phase;
+    if (phase?.state === "limited") {
+      // An overload that has lasted is likely to return, so its limit stays for as long again.
+      const lastedMs = phase.isHolding ? Infinity : Math.max(phase.neededAt - phase.since, 2 * phase.limit.latencyMs);
+      if (now - phase.neededAt > Math.min(MEMORY_MS, lastedMs)) this.#phase = null;
+    } else if (phase !== null && now >= endOf(phase)) {
+      if (phase.probedAt <= now) this.#refuted = phase;
+      this.#phase = null;
+    }
+    return this.#phase;
+  }
+}
+
+function endOf({ before, deadline, probedAt, isBlind }: Trial): number {
+  return isBlind ? deadline : Math.min(deadline, probedAt + TRIAL_LATENCY * before.latencyMs);
+}
+
+/** Whether a rise, had it continued for one more request, explains that request's latency. */
+function leadsTo({ to, maxSlope }: Rise, sentAt: number, latencyMs: number): boolean {
+  const passedMs = sentAt - to.sentAt;
+  return passedMs < latencyMs && to.latencyMs + maxSlope * passedMs >= latencyMs;
 }

@@ -19,6 +19,11 @@ export interface QueuedCall extends TimeBudget {
   readonly queuedAt: number;
 }
 
+/** The budget that a call has left after waiting until `now`. */
+export function budgetAt({ queuedAt, budgetMs, spentMs = 0 }: QueuedCall, now: number): TimeBudget {
+  return { budgetMs: budgetMs - (now - queuedAt), spentMs: spentMs + (now - queuedAt) };
+}
+
 export class LoadShedder {
   /** The longest timeout that was too short since the queue was last empty. */
   #missedMs = 0;
@@ -28,8 +33,9 @@ export class LoadShedder {
     const { queuedAt, budgetMs, spentMs = 0 } = oldest;
     const waitedMs = now - queuedAt;
     const briefMs = Math.min(MAX_BRIEF_WAIT_MS, BRIEF_WAIT_FRACTION * (spentMs + budgetMs));
-    // The last calls of a burst displace nothing, so they are sent even if they may be late.
-    if (waitedMs <= briefMs || now - newest.queuedAt > briefMs) return false;
+    if (waitedMs <= briefMs) return false;
+    // The last calls of a burst displace nothing, so they are sent unless they would only be late.
+    if (now - newest.queuedAt > briefMs) return waitedMs + latencyMs > budgetMs;
     const isLate = waitedMs + LATENCY_MARGIN * latencyMs > budgetMs;
     if (isLate) this.missed(oldest);
     // Shedding a later request of an operation would waste the earlier ones.

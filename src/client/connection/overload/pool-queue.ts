@@ -1,5 +1,5 @@
 /**
- * The calls that wait for a pool's connections. It is a FIFO queue until calls miss their deadlines. Calls are then
+ * The calls that wait for a pool's connections. It is a FIFO queue until calls keep missing their deadlines. They are then
  * passed over in favour of newer ones, and served only when no other waits. A write that was passed over is never
  * served, so writes keep their order.
  */
@@ -8,6 +8,8 @@ import { LoadShedder, type QueuedCall } from "./load-shedder.ts";
 
 const SAMPLES = 15;
 const LATENCY_MARGIN = 1.5;
+/** After a pause, a pool with spare capacity has caught up with its deadlines when it has served this many calls. */
+const CATCH_UP_CALLS = 15;
 
 export interface PoolCall extends QueuedCall {
   /** An `urgent` call overtakes the others, which still get every second connection. */
@@ -32,6 +34,9 @@ export class PoolQueue<Call extends PoolCall> {
   #newest: Call | undefined;
   #newestWithDeadline: Call | undefined;
   #wasOvertaken = false;
+  /** The number of calls that were served since one was late. */
+  #servedSinceLate = Infinity;
+  #isOverloaded = false;
 
   get size(): number {
     return this.#positions.size;
@@ -80,6 +85,7 @@ export class PoolQueue<Call extends PoolCall> {
     }
     if (this.size > 0) return;
     this.#newest = this.#newestWithDeadline = undefined;
+    [this.#servedSinceLate, this.#isOverloaded] = [Infinity, false];
     this.#shedder.queueEmptied();
   }
 
@@ -91,6 +97,7 @@ export class PoolQueue<Call extends PoolCall> {
       if (call === undefined) throw new Error("no call is waiting");
     }
     this.delete(call);
+    this.#servedSinceLate++;
     this.#wasUrgent = call.kind === "urgent";
     return call;
   }
@@ -128,9 +135,11 @@ export class PoolQueue<Call extends PoolCall> {
     if (this.#ordinary.size * latencyMs < remainingMs) return false;
     const neededMs = LATENCY_MARGIN * latencyMs;
     if (remainingMs < neededMs && now - call.queuedAt > neededMs && newest.expiresAt - now >= neededMs) {
+      if (this.#servedSinceLate > 2 * CATCH_UP_CALLS) this.#servedSinceLate = 0;
+      this.#isOverloaded ||= this.#servedSinceLate >= CATCH_UP_CALLS;
       this.#shedder.missed(call);
       return true;
     }
-    return this.#shedder.sheds(call, newest, latencyMs, now);
+    return this.#isOverloaded && this.#shedder.sheds(call, newest, latencyMs, now);
   }
 }

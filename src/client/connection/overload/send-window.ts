@@ -7,14 +7,15 @@
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { Purpose } from "../../context/admission.ts";
-import { AdaptiveLimit, type Flight, MIN_LIMIT } from "./adaptive-limit.ts";
+import { AdaptiveLimit, type Flight } from "./adaptive-limit.ts";
+import type { BurstGuard } from "./burst-guard.ts";
 import { LoadShedder, type QueuedCall } from "./load-shedder.ts";
+import { MIN_LIMIT, PIPELINE } from "./saturation-limit.ts";
 
 export type Outcome = "responded" | "timedOut" | "failed";
 
-const LATE_SAMPLES = 8;
 /** If no call is sent for this long, a few exceed the limit, so that stuck calls cannot block the others. */
-const PROBE_MS = 1_000;
+const STUCK_MS = 1_000;
 /** A queue that is empty this soon after a call was shed does not show that the overload has ended. */
 const SHED_MEMORY_MS = 1_000;
 
@@ -28,8 +29,6 @@ export class Ticket implements Flight, QueuedCall {
   state: "waiting" | "sent" | "ended" = "waiting";
   sentAt = 0;
   load = 0;
-  /** The window's load integral when the call was sent. */
-  loadMs = 0;
   next: Ticket | null = null;
   /** The releases that wait for this write to leave the queue. */
   releases: Ticket[] | null = null;
@@ -43,23 +42,24 @@ export class Ticket implements Flight, QueuedCall {
 
 export class SendWindow {
   readonly #clock: Clock;
-  readonly #limit: AdaptiveLimit;
+  readonly #limit = new AdaptiveLimit(PIPELINE);
+  readonly #bursts: BurstGuard | undefined;
   readonly #shedder = new LoadShedder();
   #inFlight = 0;
-  /** The integral of `#inFlight` over time, from when it was last 0 until `#integratedAt`. */
-  #loadMs = 0;
-  #integratedAt = 0;
+  /** The latency of the last response. */
+  #latencyMs = 0;
   #shedAt = -Infinity;
   /** Whether calls were admitted from the queue in this event-loop iteration, and may not have been sent yet. */
   #isResuming = false;
   #oldest: Ticket | null = null;
   #newest: Ticket | null = null;
   #lastWrite: Ticket | null = null;
-  #probe: Scheduled | null = null;
+  /** When the queue began, or a call was last sent from it. */
+  #movedAt = 0;
+  #timer: (Scheduled & { readonly at: number }) | null = null;
 
-  /** See `AdaptiveLimit` for `initialLimit`. */
-  constructor(clock: Clock, initialLimit?: number) {
-    this.#limit = new AdaptiveLimit(LATE_SAMPLES, initialLimit);
+  constructor(clock: Clock, bursts?: BurstGuard) {
+    this.#bursts = bursts;
     this.#clock = clock;
   }
 
@@ -68,7 +68,12 @@ export class SendWindow {
     const now = this.#clock.now();
     const ticket = new Ticket(now, budgetMs, spentMs);
     const isRelease = purpose === "release";
-    const isFree = isRelease ? this.#lastWrite === null : this.#oldest === null && this.#inFlight < this.#limit.at(now);
+    if (!isRelease) {
+      this.#bursts?.arrived(this.#inFlight, budgetMs, now);
+      this.#limit.arrived(ticket, now);
+      if (this.#oldest !== null) this.#admit(now, 0);
+    }
+    const isFree = isRelease ? this.#lastWrite === null : this.#oldest === null && this.#admits(now);
     // While admitted calls resume, a new one takes the same path, so that it cannot overtake them.
     if (!isFree || this.#isResuming) {
       ticket.admitted = new Promise((resolve) => {
@@ -81,11 +86,11 @@ export class SendWindow {
       this.#lastWrite.releases.push(ticket);
     } else {
       if (this.#newest === null && now - this.#shedAt > SHED_MEMORY_MS) this.#shedder.queueEmptied();
-      if (this.#newest === null) this.#oldest = ticket;
+      if (this.#newest === null) [this.#oldest, this.#movedAt] = [ticket, now];
       else this.#newest.next = ticket;
       this.#newest = ticket;
       if (purpose === "write") this.#lastWrite = ticket;
-      this.#scheduleProbe();
+      this.#scheduleCheck(now);
     }
     return ticket;
   }
@@ -99,37 +104,44 @@ export class SendWindow {
 
   /** Whether the calls in flight may delay a response for `ms`. Latency lags behind a growing queue, hence the margin. */
   isBusyFor(ms: number): boolean {
-    return this.#inFlight >= MIN_LIMIT && 4 * this.#limit.latencyMs >= ms;
+    return this.#inFlight >= MIN_LIMIT && 4 * this.#latencyMs >= ms;
   }
 
   /** Call this once for each ticket, whether or not its call was sent. */
   leave(ticket: Ticket, outcome: Outcome): void {
     const now = this.#clock.now();
     if (ticket.state === "sent") {
-      const loadMs = this.#integrateLoad(now) - ticket.loadMs;
-      const meanLoad = now > ticket.sentAt ? Math.round(loadMs / (now - ticket.sentAt)) : ticket.load;
       this.#inFlight -= 1;
-      if (outcome === "responded") this.#limit.responded(ticket, now, meanLoad);
-      else if (outcome === "timedOut") this.#limit.timedOut(ticket, now);
+      if (outcome === "responded") {
+        this.#latencyMs = Math.max(1, now - ticket.sentAt);
+        this.#bursts?.responded({ load: ticket.load, latencyMs: this.#latencyMs });
+        this.#limit.responded(ticket, now);
+      } else if (outcome === "timedOut") this.#limit.timedOut(ticket, now);
     }
     // A call that left the queue too late counts too. While nothing responds, the known latency is too low to predict that.
     const hasWaited = ticket.state === "waiting" || (ticket.state === "sent" && ticket.sentAt > ticket.queuedAt);
     if (hasWaited && outcome === "timedOut") this.#shedder.missed(ticket);
     ticket.state = "ended";
     ticket.admitted = ticket.admit = null;
-    if (this.#oldest !== null) this.#admitUpTo(this.#limit.at(now), now);
+    if (this.#oldest !== null) this.#admit(now, 0);
   }
 
-  #admitUpTo(limit: number, now: number): void {
+  #admits(now: number): boolean {
+    return this.#limit.admits(this.#inFlight, now) && this.#bursts?.admits(this.#inFlight, now) !== false;
+  }
+
+  /** Sends the waiting calls that the limit admits, and in any case until `minLoad` are in flight. */
+  #admit(now: number, minLoad: number): void {
+    const limit = this.#limit;
     for (let ticket = this.#oldest; ticket !== null; ticket = this.#oldest) {
       if (ticket.state === "waiting") {
-        if (this.#inFlight >= limit) return this.#scheduleProbe();
-        if (this.#shedder.sheds(ticket, this.#newest ?? ticket, this.#limit.latencyMs, now)) {
+        if (!this.#admits(now) && this.#inFlight >= minLoad) return this.#scheduleCheck(now);
+        if (!limit.isOpen && this.#shedder.sheds(ticket, this.#newest ?? ticket, limit.latencyMs, now)) {
           ticket.state = "ended";
           this.#shedAt = now;
         } else {
           this.#send(ticket, now);
-          this.#cancelProbe();
+          this.#movedAt = now;
         }
       }
       this.#oldest = ticket.next;
@@ -138,13 +150,13 @@ export class SendWindow {
       for (const release of ticket.releases ?? []) if (release.state === "waiting") this.#send(release, now);
     }
     this.#newest = null;
-    this.#cancelProbe();
+    this.#timer?.cancel();
+    this.#timer = null;
   }
 
   #send(ticket: Ticket, now: number): void {
     ticket.state = "sent";
     ticket.sentAt = now;
-    ticket.loadMs = this.#integrateLoad(now);
     ticket.load = ++this.#inFlight;
     if (ticket.admit === null) return;
     ticket.admit();
@@ -155,22 +167,21 @@ export class SendWindow {
     });
   }
 
-  /** Call this before `#inFlight` changes. */
-  #integrateLoad(now: number): number {
-    this.#loadMs = this.#inFlight === 0 ? 0 : this.#loadMs + this.#inFlight * (now - this.#integratedAt);
-    this.#integratedAt = now;
-    return this.#loadMs;
-  }
-
-  #scheduleProbe(): void {
-    this.#probe ??= this.#clock.after(Math.max(PROBE_MS, 2 * this.#limit.latencyMs), () => {
-      this.#probe = null;
-      this.#admitUpTo(this.#inFlight + MIN_LIMIT, this.#clock.now());
+  /** Wakes the queue when time alone admits a call. */
+  #scheduleCheck(now: number): void {
+    const burstEndsAt = this.#bursts?.endsAt ?? now;
+    const at = Math.min(this.#stuckAt, burstEndsAt > now ? burstEndsAt : Infinity);
+    if (this.#timer !== null && this.#timer.at <= at) return;
+    this.#timer?.cancel();
+    const timer = this.#clock.after(Math.max(1, at - now), () => {
+      const firedAt = this.#clock.now();
+      this.#timer = null;
+      this.#admit(firedAt, firedAt >= this.#stuckAt ? this.#inFlight + MIN_LIMIT : 0);
     });
+    this.#timer = { at, cancel: () => timer.cancel() };
   }
 
-  #cancelProbe(): void {
-    this.#probe?.cancel();
-    this.#probe = null;
+  get #stuckAt(): number {
+    return this.#limit.trialEndsAt ?? this.#movedAt + Math.max(STUCK_MS, 2 * this.#latencyMs);
   }
 }

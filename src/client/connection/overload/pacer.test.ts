@@ -41,12 +41,20 @@ for (const latencyMs of [5, 400, 900]) {
 test("a publish that has started is never shed, and one that was shed never starts", () => {
   const pacer = new Pacer();
   const publishAt = (queuedAt: number): TimedPublish => ({ queuedAt, budgetMs: TIMEOUT_MS, state: "queued" });
-  const [started, late] = [publishAt(0), publishAt(0)];
-  pacer.begin(0, late);
+  // Each request is three times as large as the last, and takes three times as long. A small one is fast again.
+  let now = 0;
+  for (const records of [4, 12, 36, 4]) {
+    pacer.begin(now, undefined);
+    pacer.admit(publishAt(now), 1024 * records);
+    pacer.responded((now += 25 * records));
+  }
+  const [started, late] = [publishAt(now), publishAt(now)];
+  pacer.begin(now, late);
   pacer.admit(started, 100_000);
-  pacer.responded(1_900);
-  pacer.begin(1_900, publishAt(1_900));
+  assert.equal(pacer.admit(late, 1), "wait");
+  pacer.responded(now + 1_900);
+  pacer.begin(now + 1_900, publishAt(now + 1_900));
   assert.deepEqual([pacer.admit(started, 1), pacer.admit(late, 1)], ["send", "shed"]);
-  pacer.begin(1_901, late);
+  pacer.begin(now + 1_901, late);
   assert.equal(pacer.admit(late, 1), "shed");
 });
