@@ -44,3 +44,22 @@ for (const { name, start } of SENDERS) {
     });
   }
 }
+
+for (const latencyMs of [20, 200]) {
+  test(`a mix of small and large values at three times the capacity keeps the session, ${latencyMs} ms away`, async () => {
+    const world = new FakeWorld();
+    const { clock } = world;
+    const server = { freeAt: 0, backlogMs: 0 };
+    const sender = SENDERS[0].start(world, ([index]) => {
+      server.freeAt = Math.max(server.freeAt, clock.now()) + [2, 20, 300][index % 3];
+      server.backlogMs = Math.max(server.backlogMs, server.freeAt - clock.now());
+      return server.freeAt - clock.now() + latencyMs;
+    });
+    await play(
+      world,
+      sender,
+      Array.from({ length: 600 }, (_, index) => ({ at: 35 * index, timeoutMs: 60_000 })),
+    );
+    assert.ok(server.backlogMs < MAX_BACKLOG_MS, `a renewal would wait ${server.backlogMs} ms`);
+  });
+}

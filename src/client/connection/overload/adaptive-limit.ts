@@ -9,7 +9,7 @@
  * sends a probe. If that is faster, the others were waiting behind each other.
  */
 import { type TimeBudget, timeoutOf } from "../../context/admission.ts";
-import { followsLoad, LatencyRise, type Rise, type Sample } from "./latency-rise.ts";
+import { LatencyRise, type Rise, type Sample } from "./latency-rise.ts";
 import { DANGER_MS, SaturationLimit, type Sender } from "./saturation-limit.ts";
 
 /** In a rise this steep, the requests were sent almost together. Only a queue answers those one after another. */
@@ -22,7 +22,7 @@ const TRIAL_LATENCY = 0.8;
 /** Replaces that load once requests have timed out, because those may still be queued. */
 const BLIND_LOAD = 2;
 /** At a higher latency, a trial would delay calls so much that it needs an urgent reason. */
-const CHEAP_TRIAL_MS = 500;
+const CHEAP_TRIAL_MS = 1_000;
 /** The part of a call's budget that a trial and the request may use together. */
 const BUDGET_MARGIN = 0.9;
 /** Timeouts that begin abruptly may be those of a pause. They start a trial only if they last this long. */
@@ -124,12 +124,14 @@ export class AdaptiveLimit {
     if (isFast) this.#refuted = null;
     let rise = this.#rise.add(response, timeoutMs, this.#timeouts.lead >= this.#sender.samples);
     // Requests that have timed out are missing from the load.
-    if (rise !== null && !followsLoad(rise.from, rise.to) && this.#timeouts.lastAt < sentAt) rise = null;
+    if (rise !== null && !hasMoreLoad(rise) && this.#timeouts.lastAt < sentAt) rise = null;
     if (phase?.state === "limited") {
       if (rise !== null) phase.neededAt = now;
       phase.limit.responded(response, timeoutMs, now);
     } else if (isFast && sentAt >= trial.probedAt && sentAt < endOf(trial)) {
       this.#startLimit(trial.before, latencyMs, timeoutMs, now);
+    } else if (phase?.isBlind === false && completesMore(phase.before, response)) {
+      this.#phase = null;
     } else if (rise !== null && rise.minSlope >= QUEUE_SLOPE) {
       const { from } = rise;
       const perMs = Math.max(load / latencyMs, (load - from.load) / (latencyMs - from.latencyMs));
@@ -198,6 +200,16 @@ export class AdaptiveLimit {
     }
     return this.#phase;
   }
+}
+
+/** Whether the load has grown with the latency. A steep rise leaves it little time for that. */
+function hasMoreLoad({ from, to, minSlope }: Rise): boolean {
+  return to.load / from.load > (minSlope > GRADUAL_SLOPE ? 1.25 : Math.sqrt(to.latencyMs / from.latencyMs));
+}
+
+/** Whether much more load took about as long. A few more requests prove nothing, because they may be small ones. */
+function completesMore(before: Sample, { load, latencyMs }: Sample): boolean {
+  return load >= before.load + Math.max(before.load, 12) && TRIAL_LATENCY * latencyMs < before.latencyMs;
 }
 
 function endOf({ before, deadline, probedAt, isBlind }: Trial): number {

@@ -10,9 +10,13 @@ const STEPS_PER_TIMEOUT = 64;
 /** A rise does not count while the latency is below this many of the smallest steps. */
 const MIN_LATENCY_STEPS = 8;
 /** A step of this size is a jump, unless its load explains it. */
-const JUMP_MS = 300;
+const JUMP_MS = 500;
+/** Large requests make large steps. Four are enough once they add up to this, and have tripled the latency. */
+const LARGE_RISE_MS = 750;
 /** Allows for variation in the time that a unit of load takes. */
 const LOAD_MARGIN = 1.25;
+/** Requests on parallel connections overtake each other by less than this part of their latency. */
+const OVERTAKEN_FRACTION = 1 / 4;
 
 export interface Sample {
   /** The work that was in flight when the request was sent, including the request. */
@@ -37,6 +41,8 @@ export class LatencyRise {
   readonly #length: number;
   /** The latest responses that were each slower than the one before. */
   #steps: Step[] = [];
+  /** When the newest request that has a response was sent. */
+  #newestSentAt = -Infinity;
 
   /** @param length the even number of steps that make a rise */
   constructor(length: number) {
@@ -56,24 +62,23 @@ export class LatencyRise {
     const explainedMs = followsTimeouts ? 0 : (LOAD_MARGIN * last.latencyMs * load) / last.load;
     const isJump = latencyMs > Math.max(explainedMs, last.latencyMs + Math.min(JUMP_MS, timeoutMs / 4));
     // Old steps of a quiet connection would make a sudden rise look flat.
-    const hasStopped = !isHigh && latencyMs <= last.latencyMs && sentAt >= last.sentAt + last.latencyMs;
-    if (isJump || hasStopped || latencyMs <= Math.max(first.latencyMs, last.latencyMs / 2)) {
+    const hasStopped = !isHigh && !isStep && sentAt >= last.sentAt + last.latencyMs;
+    // A queue keeps the order of requests, and jitter does not.
+    this.#newestSentAt = Math.max(this.#newestSentAt, sentAt);
+    const isJitter = this.#newestSentAt - sentAt > OVERTAKEN_FRACTION * latencyMs;
+    if (isJump || hasStopped || isJitter || latencyMs <= Math.max(first.latencyMs, last.latencyMs / 2)) {
       this.#steps = [response];
       return null;
     }
-    // A queue keeps the order of requests, and jitter does not.
     if (!isStep || sentAt < last.sentAt || (sentAt === last.sentAt && load < last.load)) return null;
     if (this.#steps.push(response) > this.#length + 1) this.#steps.shift();
-    const [from, middle, to] = [this.#steps[0], this.#steps[this.#length / 2], this.#steps[this.#length]];
+    const isLarge = latencyMs - first.latencyMs >= Math.max(LARGE_RISE_MS, 2 * first.latencyMs);
+    const length = isLarge && this.#steps.length === 5 ? 4 : this.#length;
+    const [from, middle, to] = [this.#steps[0], this.#steps[length / 2], this.#steps[length]];
     if (!isHigh || from === undefined || middle === undefined || to === undefined) return null;
     const slopes = [slopeOf(from, middle), slopeOf(middle, to)];
     return { from, to, minSlope: Math.min(...slopes), maxSlope: Math.max(...slopes) };
   }
-}
-
-/** Whether the load has grown enough to explain a higher latency. */
-export function followsLoad(before: Sample, after: Sample): boolean {
-  return after.load / before.load >= Math.sqrt(after.latencyMs / before.latencyMs);
 }
 
 function slopeOf(from: Step, to: Step): number {
