@@ -12,6 +12,7 @@ import type { ReplayOptions } from "../state/replay-options.ts";
 import type { Step, StepIdentity, StepWrites } from "../state/step-format.ts";
 import type { TaskOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import type { TaskStepFailed } from "../worker/worker-events.ts";
 import type { Completions } from "./completions.ts";
 import type { ParsedInput } from "./divergence/parsed-input.ts";
 import type { StepLog } from "./step-log.ts";
@@ -78,6 +79,7 @@ export interface StepRunnerParts {
   /** For tasks that begin on this worker. `StepRunner.options` has those of a task. */
   readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
+  readonly onStepFailed?: ((event: TaskStepFailed) => void) | undefined;
   /** Aborts the attempt and ends its claim, without moving the task. Never rejects. */
   onStoreError(reason: QuorateError): Promise<void>;
 }

@@ -7,6 +7,7 @@ import { handlerRetry, handlerRetryDelayMs } from "../../handler-retry.ts";
 import { isNonRetryable } from "../state/errors.ts";
 import type { Step } from "../state/step-format.ts";
 import { toTaskError } from "../state/task-error.ts";
+import { reportFailure } from "./failure-report.ts";
 import type { Call } from "./run-parts.ts";
 import type { Backoff } from "./scheduler.ts";
 import type { StepFunction } from "./step-functions.ts";
@@ -82,10 +83,12 @@ export async function runAttempts(
     if (refusal === undefined) {
       const isSnooze = snoozeDelayOf(thrown) !== undefined;
       const isFinal = !isSnooze && !runner.isClosed && !isWorthRetrying(parts.typeContext, step.name, given, thrown);
+      const isLast = isFinal || failures >= (attempts ?? 1) || isNonRetryable(thrown);
+      if (!isSnooze) reportFailure(runner, step, given, thrown, !isLast);
       if (isSnooze || (attempts === undefined && !isFinal)) {
         return await scheduler.admit(() => results.fail(step, call, thrown));
       }
-      if (isFinal || failures >= (attempts ?? 1) || isNonRetryable(thrown)) {
+      if (isLast) {
         return await scheduler.admit(() => runner.isClosed || results.failFinally({ ...step, failures }, call, thrown));
       }
     }

@@ -297,6 +297,7 @@ export class ClaimedTask {
       delivery: this.delivery,
       log: this.#stepLog,
       resumedAt: this.#resumedAt,
+      onStepFailed: this.#parts.onStepFailed,
       onStoreError: (reason) => this.onStoreError(reason),
     };
   }

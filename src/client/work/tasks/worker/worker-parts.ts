@@ -15,6 +15,7 @@ import type { KeepLatest, KeyLimits, TaskOptions, TypeLimits } from "../store/op
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Settings } from "../store/type-settings.ts";
+import type { TaskStepFailed } from "./worker-events.ts";
 
 /** The timeouts of an attempt, in ms on the worker's clock. */
 export interface AttemptLimits {
@@ -54,6 +55,8 @@ export interface TaskWorkerParts {
   readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   readonly schema: StandardSchema | undefined;
+  /** Added by the `TaskWorker`. */
+  readonly onStepFailed?: (event: TaskStepFailed) => void;
   /** Validates an input, and returns its stored form. */
   readonly storeInput: (input: unknown, call: string) => Promise<unknown>;
 }
