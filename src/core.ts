@@ -390,7 +390,12 @@ export type {
   TaskInBatch,
 } from "./client/work/tasks/worker/batch-task.ts";
 export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
-export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/worker-events.ts";
+export type {
+  TaskCompleted,
+  TaskFailed,
+  TaskStepFailed,
+  TaskWorkerEvents,
+} from "./client/work/tasks/worker/worker-events.ts";
 export type { TopicLoss } from "./client/work/topics/loss-reporter.ts";
 export type { TopicFrom } from "./client/work/topics/offset.ts";
 export type { Published, PublishOptions } from "./client/work/topics/publisher.ts";

@@ -10,6 +10,7 @@ import {
   useLive,
   useParams,
 } from "../../components/index.ts";
+import { FailingSteps } from "./failing-steps.tsx";
 
 const INTERVAL_MS = 20_000;
 const REPORT_MS = 60_000;
@@ -24,7 +25,7 @@ export function Activity({ type }: { type?: string }): ReactNode {
   const period = params.period === "day" ? "day" : "hour";
   const live = useLive("getActivity", { type, period }, INTERVAL_MS);
   const path = type === undefined ? "overview" : "tasks";
-  return (
+  const chart = (
     <Card
       title="Throughput"
       padded
@@ -66,5 +67,11 @@ export function Activity({ type }: { type?: string }): ReactNode {
         }}
       </Loaded>
     </Card>
+  );
+  return (
+    <>
+      {chart}
+      {live.data && <FailingSteps {...live.data.failingSteps} />}
+    </>
   );
 }

@@ -13,6 +13,13 @@ export interface Destination {
 /** The OpenTelemetry placeholder for an attribute value that is not in the bounded set of reported values. */
 export const OTHER = "_OTHER";
 
+/** Matches a UUID, long hexadecimal string or number that forms a whole word in a name. */
+const ID = /(?<![a-z\d])(?:[a-f\d]{8}(?:-[a-f\d]{4}){3}-[a-f\d]{12}|[a-f\d]{12,}|\d+)(?![a-z\d])/gi;
+
+export function withoutIds(name: string): string {
+  return name.replace(ID, "*");
+}
+
 export function destinationAttributes({ system, kind, name, group }: Destination): Record<string, string> {
   return {
     "messaging.system": system,

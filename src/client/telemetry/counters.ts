@@ -4,6 +4,7 @@
  */
 import { OTHER } from "./attributes.ts";
 import { MAX_NAMES, type Sample } from "./instruments.ts";
+import { StepCounters } from "./step-counters.ts";
 
 export interface TaskCounters {
   readonly outcomes: Record<"done" | "failed" | "cancelled" | "retried", number>;
@@ -11,6 +12,7 @@ export interface TaskCounters {
   readonly postponements: Map<string, number>;
   /** The workers that are in an outage now, by error code. A code stays at zero afterwards. */
   readonly unavailableWorkers: Map<string, number>;
+  readonly steps: StepCounters;
 }
 
 const countersByType = new Map<string, TaskCounters>();
@@ -23,6 +25,7 @@ export function taskCounters(type: string): TaskCounters & { readonly name: stri
     outcomes: { done: 0, failed: 0, cancelled: 0, retried: 0 },
     postponements: new Map(),
     unavailableWorkers: new Map(),
+    steps: new StepCounters(),
   };
   countersByType.set(name, counters);
   return { name, ...counters };
@@ -33,13 +36,14 @@ export function addLostSessions(backend: string, count: number): void {
 }
 
 export function* readCounters(): Generator<Sample> {
-  for (const [type, { outcomes, postponements, unavailableWorkers }] of countersByType) {
+  for (const [type, { outcomes, postponements, unavailableWorkers, steps }] of countersByType) {
     for (const [outcome, count] of Object.entries(outcomes))
       yield ["quorate.task.outcomes", { "quorate.task.type": type, "quorate.task.outcome": outcome }, count];
     for (const [code, count] of postponements)
       yield ["quorate.task.postponements", { "quorate.task.type": type, "quorate.task.reason": code }, count];
     for (const [code, count] of unavailableWorkers)
       yield ["quorate.task.workers.unavailable", { "quorate.task.type": type, "quorate.task.reason": code }, count];
+    yield* steps.samples(type);
   }
   for (const [backend, count] of lostByBackend) yield ["quorate.sessions.lost", { "quorate.backend": backend }, count];
 }

@@ -63,5 +63,11 @@ export const OBSERVED = {
     unit: "{worker}",
     description: "Workers of this process that have stopped claiming because they cannot run tasks",
   },
+  "quorate.step.failures": { type: "counter", unit: "{attempt}", description: "Failed attempts of steps" },
+  "quorate.step.successes": {
+    type: "counter",
+    unit: "{attempt}",
+    description: "Successful attempts of steps that have failed before in this process",
+  },
   "quorate.sessions.lost": { type: "counter", unit: "{session}", description: "Sessions that expired or were revoked" },
 } as const;

@@ -1,6 +1,6 @@
 /** Records the time spent waiting for locks in the histogram `quorate.lock.wait.duration`. */
 import type { Clock } from "../../environment.ts";
-import { errorType, OTHER } from "./attributes.ts";
+import { errorType, OTHER, withoutIds } from "./attributes.ts";
 import { LOCK_WAIT, MAX_NAMES } from "./instruments.ts";
 import { TimingSeries, timingTarget } from "./meter.ts";
 import { guarded } from "./registry.ts";
@@ -12,9 +12,6 @@ export interface TimedLock {
   readonly kind: "lock" | "readWriteLock" | "semaphore" | "multiLock";
   readonly name?: string;
 }
-
-/** Matches a UUID, long hexadecimal string or number that forms a whole word in a lock name. */
-const ID = /(?<![a-z\d])(?:[a-f\d]{8}(?:-[a-f\d]{4}){3}-[a-f\d]{12}|[a-f\d]{12,}|\d+)(?![a-z\d])/gi;
 
 const reportedNames = new WeakMap<object, Set<string>>();
 
@@ -42,7 +39,7 @@ export function timeLockWait<T>(lock: TimedLock, acquiring: Promise<T>): Promise
 }
 
 function boundedName(names: Set<string>, name: string): string {
-  const pattern = name.replace(ID, "*");
+  const pattern = withoutIds(name);
   if (names.size < MAX_NAMES) names.add(pattern);
   return names.has(pattern) ? pattern : OTHER;
 }

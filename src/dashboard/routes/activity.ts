@@ -1,14 +1,32 @@
-/** Defines the route of the throughput charts. */
-import { type Outcomes, PERIODS, type Period, sumOf } from "../../client/work/tasks/state/activity.ts";
+/** Defines the route of the throughput charts and the failing steps. */
+import { OTHER } from "../../client/telemetry/attributes.ts";
+import { type Activity, type Outcomes, PERIODS, type Period, sumOf } from "../../client/work/tasks/state/activity.ts";
+import {
+  type FailingStep,
+  failuresOf,
+  MAX_FAILING_STEPS,
+  recentFailingSteps,
+} from "../../client/work/tasks/state/failing-steps.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Query, query } from "../route.ts";
 import { MAX_NAMES, mapBatched, namesOf } from "./work-lists.ts";
 
+const MAX_STEP_ROWS = 20;
+
+export interface FailingStepRow extends Pick<FailingStep, "last"> {
+  readonly type: string;
+  /** Null for the sum of the type's other steps. */
+  readonly name: string | null;
+  readonly failures: number;
+}
+
 export interface ActivityView {
   readonly bucketMs: number;
   /** Oldest first. The last one is still filling. */
   readonly buckets: readonly Record<"at" | "done" | "failed" | "retried", number>[];
+  /** In the last hour, whatever the period. The most frequent come first. */
+  readonly failingSteps: { readonly rows: readonly FailingStepRow[]; readonly count: number };
 }
 
 /** Without `type`, it adds up all task types. */
@@ -17,13 +35,29 @@ export const getActivity: Query<{ type?: string; period: Period }, ActivityView>
   async ({ type, period }, context) => {
     const { q, call } = context;
     const names = type === undefined ? (await namesOf("task", context)).slice(0, MAX_NAMES) : [type];
-    const all = await mapBatched(names, async (name) => (await q.tasks.type(name).activity(call))[period]);
+    const all = await mapBatched(names, async (name) => {
+      const activity = await q.tasks.type(name).activity(call);
+      return { outcomes: activity[period], steps: stepRows(name, activity, q.store.clock.wallClock()) };
+    });
     const { bucketMs, buckets: count } = PERIODS[period];
     const first = Math.floor(q.store.clock.wallClock() / bucketMs) - count;
     const buckets = Array.from({ length: count + 1 }, (_, index) => {
-      const [done, failed, retried] = all.reduce<Outcomes>((sum, each) => sumOf(sum, each[first + index]), [0, 0, 0]);
+      const [done, failed, retried] = all.reduce<Outcomes>(
+        (sum, each) => sumOf(sum, each.outcomes[first + index]),
+        [0, 0, 0],
+      );
       return { at: (first + index) * bucketMs, done, failed, retried };
     });
-    return { bucketMs, buckets };
+    const rows = all.flatMap(({ steps }) => steps).sort((a, b) => b.failures - a.failures);
+    return { bucketMs, buckets, failingSteps: { rows: rows.slice(0, MAX_STEP_ROWS), count: rows.length } };
   },
 );
+
+function stepRows(type: string, { steps = [] }: Activity, now: number): FailingStepRow[] {
+  return Array.from(recentFailingSteps(steps, now, MAX_FAILING_STEPS).values(), (step) => ({
+    type,
+    name: step.name === OTHER ? null : step.name,
+    failures: failuresOf(step),
+    last: step.last,
+  }));
+}

@@ -1,6 +1,7 @@
 /** The outcomes of a task type over the last hour and day. All its workers add to one key, which has at most 158 buckets. */
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
+import type { FailingStep } from "./failing-steps.ts";
 
 export const PERIODS = {
   hour: { bucketMs: 60_000, buckets: 60 },
@@ -14,6 +15,7 @@ export type Outcomes = [done: number, failed: number, retried: number];
 export interface Activity extends Record<Period, Record<string, Outcomes>> {
   /** When the key's lease was granted, in Unix milliseconds. */
   leasedAt: number;
+  steps?: readonly FailingStep[] | undefined;
 }
 
 /** @throws QuorateError `MALFORMED` */

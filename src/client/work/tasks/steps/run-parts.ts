@@ -27,6 +27,14 @@ export interface RunSlot {
   onOutsideSteps(): void;
 }
 
+/** The limits that `steps.retryWithinLimits` applies to the further attempts of a step. */
+export interface RetryLimits {
+  /** Whether the run occupies a slot that only its end can free. */
+  readonly blocksOthers: boolean;
+  /** Whether a rate or a pause applies now. Only the start of a run passes their checks. */
+  needsNewRun(): boolean;
+}
+
 /** What the steps need of their attempt. */
 export interface StepHost {
   readonly signal: AbortSignal;
@@ -75,11 +83,13 @@ export interface StepRunnerParts {
   readonly policy: StepPolicy;
   /** Set if the type has `steps.localBackoffMs`. */
   readonly slot: RunSlot | undefined;
+  readonly retryLimits?: RetryLimits | undefined;
   readonly errorClasses: ErrorClasses;
   /** For tasks that begin on this worker. `StepRunner.options` has those of a task. */
   readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   readonly onStepFailed?: ((event: TaskStepFailed) => void) | undefined;
+  readonly onStepDone?: ((name: string) => void) | undefined;
   /** Aborts the attempt and ends its claim, without moving the task. Never rejects. */
   onStoreError(reason: QuorateError): Promise<void>;
 }

@@ -146,12 +146,14 @@ export class StepFunctions {
       this.effects.end(scope, stored);
       if (committed === null) return notCommitted === null ? outcome : { thrown: await notCommitted() };
       if (scope.state === "failed") scope.state = "done";
+      this.#parts.onStepDone?.(step.name);
       return { fields: { state: "done", value: committed.value, ...stored }, consumed: [committed.path] };
     }
     const { value } = outcome;
     const stored = this.effects.of(scope);
     this.effects.end(scope, stored);
     this.#results.reserve(step.name, { value, ...stored });
+    this.#parts.onStepDone?.(step.name);
     return { fields: { state: "done", value, ...stored }, consumed: [] };
   }
 

@@ -6,14 +6,24 @@ import { isResponseLost } from "../../../connection/no-space.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { comparison, putOp, rangeRequest } from "../../../kv/requests.ts";
+import { withoutIds } from "../../../telemetry/attributes.ts";
 import { warnIfLasting } from "../../retried-errors.ts";
 import { endsWithin } from "../../shutdown.ts";
 import { addOutcomes, decodeActivity, type Outcomes, PERIODS, sumOf } from "../state/activity.ts";
+import {
+  addFailingStep,
+  type FailingStep,
+  MAX_FAILING_STEPS,
+  minuteOf,
+  recentFailingSteps,
+} from "../state/failing-steps.ts";
 import { encodeJson } from "../state/record.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 const MINUTE_MS = PERIODS.hour.bucketMs;
 const MAX_PENDING_MINUTES = 24 * 60;
+const MAX_PENDING_STEPS = 200;
+const MAX_REASON_LENGTH = 256;
 const WRITE_TIMEOUT_MS = 10_000;
 /** How long the last write may delay a closing client. */
 const CLOSE_TIMEOUT_MS = 500;
@@ -26,6 +36,7 @@ export class ActivityRecorder {
   readonly #typeContext: TaskTypeContext;
   /** By minute. */
   #pending = new Map<number, Outcomes>();
+  #pendingSteps = new Map<string, FailingStep>();
   #timer: Scheduled | null = null;
   #writing: Promise<void> | undefined;
   #isClosed = false;
@@ -40,6 +51,20 @@ export class ActivityRecorder {
     outcomes[POSITIONS[outcome]] += 1;
     this.#pending.set(minute, outcomes);
     this.#schedule();
+  }
+
+  countStepFailure({ id, step, reason }: Readonly<Record<"id" | "step" | "reason", string>>): void {
+    const { store, codec } = this.#typeContext;
+    const at = Math.floor(store.clock.wallClock());
+    const shown = reason.length > MAX_REASON_LENGTH ? `${reason.slice(0, MAX_REASON_LENGTH - 1)}…` : reason;
+    const last = { at, id, step, reason: codec.cipher.encryption === undefined ? shown : null };
+    addFailingStep(this.#pendingSteps, { name: withoutIds(step), minutes: { [minuteOf(at)]: 1 }, last });
+    if (this.#pendingSteps.size > MAX_PENDING_STEPS) this.#keepSteps(this.#pendingSteps.values());
+    this.#schedule();
+  }
+
+  #keepSteps(steps: Iterable<FailingStep>): void {
+    this.#pendingSteps = recentFailingSteps(steps, this.#typeContext.store.clock.wallClock(), MAX_PENDING_STEPS / 2);
   }
 
   /** Writes what remains once the worker has `ended`. Never rejects. */
@@ -63,9 +88,10 @@ export class ActivityRecorder {
 
   async #write(timeoutMs: number): Promise<void> {
     const { store, keys, type } = this.#typeContext;
-    const [key, taken] = [keys.activity, this.#pending];
-    if (taken.size === 0) return;
+    const [key, taken, takenSteps] = [keys.activity, this.#pending, [...this.#pendingSteps.values()]];
+    if (taken.size === 0 && takenSteps.length === 0) return;
     this.#pending = new Map();
+    this.#pendingSteps = new Map();
     using ctx = new OperationContext(store.clock, { timeoutMs });
     let granted: LeaseId | undefined;
     let isInFlight = false;
@@ -74,6 +100,8 @@ export class ActivityRecorder {
         const [kv] = (await store.range(rangeRequest(key), ctx.callOptions())).kvs;
         const [activity, now] = [decodeActivity(kv), store.clock.wallClock()];
         addOutcomes(activity, taken);
+        const steps = recentFailingSteps([...(activity.steps ?? []), ...takenSteps], now, MAX_FAILING_STEPS);
+        activity.steps = steps.size === 0 ? undefined : [...steps.values()];
         let lease = kv?.lease ?? 0n;
         if (lease === 0n || Math.abs(now - activity.leasedAt) > LEASE_USE_MS) {
           lease = granted ??= (await store.grantLease(LEASE_SECONDS, undefined, ctx.callOptions())).id;
@@ -91,6 +119,7 @@ export class ActivityRecorder {
       warnIfLasting(store.clock, describeNamed("task type", type), "record its throughput", error);
       for (const [minute, outcomes] of this.#pending) taken.set(minute, sumOf(outcomes, taken.get(minute)));
       this.#pending = new Map([...taken].slice(-MAX_PENDING_MINUTES));
+      this.#keepSteps([...takenSteps, ...this.#pendingSteps.values()]);
       this.#schedule();
     }
   }

@@ -49,6 +49,7 @@ import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
 import type { Resumer } from "./resumer.ts";
+import { retryLimitsOf } from "./retry-limits.ts";
 import type { WorkerSlot } from "./run-slots.ts";
 import { recordReturn } from "./stalls.ts";
 import { HeldMessage } from "./task-message.ts";
@@ -290,6 +291,7 @@ export class ClaimedTask {
       heldKey,
       policy: { steps: this.#parts.steps, attempts: this.#attempts, retry: this.#parts.retry },
       slot: this.slot,
+      retryLimits: retryLimitsOf(this.#parts, key),
       completions: this.completions,
       errorClasses,
       onChangedPath,
@@ -298,6 +300,7 @@ export class ClaimedTask {
       log: this.#stepLog,
       resumedAt: this.#resumedAt,
       onStepFailed: this.#parts.onStepFailed,
+      onStepDone: this.#parts.onStepDone,
       onStoreError: (reason) => this.onStoreError(reason),
     };
   }
@@ -500,8 +503,9 @@ export class ClaimedTask {
     await delivery.settleWith(this.#changeOf({ type: "continue", job, staged, carried, effects, keepsSlot }));
   }
 
-  async suspend({ dueMs, waits }: Suspension, keepsSlot: boolean = this.keepsSlot): Promise<void> {
+  async suspend({ dueMs, waits, isRetry = false }: Suspension, keepsSlot: boolean = this.keepsSlot): Promise<void> {
     const { delivery, isCleaningUp } = this;
+    keepsSlot ||= isRetry && this.#parts.overrides.limitsOf(delivery.value.key).concurrency !== undefined;
     const suspension = { dueMs: Math.min(dueMs, this.#deadlineAt), waits };
     const log = this.#stepLog;
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);

@@ -36,7 +36,7 @@ import { runServices } from "./services.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
-import { type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
+import { type EventName, type TaskStepFailed, type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** Options of a task worker. */
@@ -121,6 +121,15 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     handler: Handler | TaskBatching,
     { concurrency = 1, sharedLimit }: TaskWorkerOptions,
   ) {
+    const { steps } = parts.metrics;
+    parts = {
+      ...parts,
+      onStepDone: (name) => steps.addSuccess(name),
+      onStepFailed: (event) => {
+        steps.addFailure(event.step, event.error);
+        this.#events.emitStepFailed(event);
+      },
+    };
     this.#parts = parts;
     this.#pool = { concurrency, sharedLimit, type: parts.typeContext.type };
     const activity = new ActivityRecorder(parts.typeContext);
@@ -281,20 +290,24 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     if (this.#hasStopped || this.#parts.consumer.isParked) this.#pause.resolve();
   }
 
+  // A stub of `on` or `off` gets its parameter types only if the overloads have the same type parameters.
+  /** Adds a listener for the failed attempts of steps on this worker. */
+  on<_Name extends keyof TaskWorkerEvents>(event: "stepFailed", listener: (event: TaskStepFailed) => unknown): this;
   /** Adds a listener for outcomes that this worker commits. Listeners are not awaited; their errors become warnings. */
-  on<Name extends keyof TaskWorkerEvents>(
-    event: Name,
-    listener: (event: TaskWorkerEvents<Out>[Name]) => unknown,
-  ): this {
+  on<Name extends keyof TaskWorkerEvents>(event: Name, listener: (event: TaskWorkerEvents<Out>[Name]) => unknown): this;
+  on(event: EventName, listener: (event: never) => unknown): this {
     this.#events.on(event, listener as (event: unknown) => unknown);
     return this;
   }
 
+  /** Removes a listener for the failed attempts of steps. */
+  off<_Name extends keyof TaskWorkerEvents>(event: "stepFailed", listener: (event: TaskStepFailed) => unknown): this;
   /** Removes a listener that was added with `on`. */
   off<Name extends keyof TaskWorkerEvents>(
     event: Name,
     listener: (event: TaskWorkerEvents<Out>[Name]) => unknown,
-  ): this {
+  ): this;
+  off(event: EventName, listener: (event: never) => unknown): this {
     this.#events.off(event, listener as (event: unknown) => unknown);
     return this;
   }

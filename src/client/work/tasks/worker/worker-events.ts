@@ -48,17 +48,26 @@ export interface TaskStepFailed {
   readonly willRetry: boolean;
 }
 
-/** The events of `TaskWorker`, by name. */
+/** The events of `TaskWorker` for the outcomes of tasks, by name. For `stepFailed`, see `TaskStepFailed`. */
 export interface TaskWorkerEvents<Out = unknown> {
   readonly completed: TaskCompleted<Out>;
   readonly failed: TaskFailed;
 }
 
-type EventName = keyof TaskWorkerEvents;
-type Listener<Name extends EventName> = (event: TaskWorkerEvents[Name]) => unknown;
+/** Applications implement and enumerate `TaskWorkerEvents`, so it cannot gain a member. */
+interface AllEvents extends TaskWorkerEvents {
+  readonly stepFailed: TaskStepFailed;
+}
+
+export type EventName = keyof AllEvents;
+type Listener<Name extends EventName> = (event: AllEvents[Name]) => unknown;
 
 export class WorkerEvents {
-  readonly #listeners: { [Name in EventName]: Set<Listener<Name>> } = { completed: new Set(), failed: new Set() };
+  readonly #listeners: { [Name in EventName]: Set<Listener<Name>> } = {
+    completed: new Set(),
+    failed: new Set(),
+    stepFailed: new Set(),
+  };
   readonly #clock: Clock;
   readonly #activity: ActivityRecorder;
 
@@ -77,11 +86,21 @@ export class WorkerEvents {
     this.#listeners[name].delete(listener);
   }
 
-  /** Calls the listeners, and logs a task's final failure. A listener's error is reported as a warning, because the task's outcome is already stored. */
-  emit<Name extends EventName>(name: Name, event: TaskWorkerEvents[Name]): void {
+  /** Calls the listeners, and logs a task's final failure. */
+  emit<Name extends keyof TaskWorkerEvents>(name: Name, event: AllEvents[Name]): void {
     this.#activity.count("willRetry" in event ? (event.willRetry ? "retried" : "failed") : "done");
     if ("willRetry" in event && !event.willRetry)
       logFailure(this.#clock, describeNamed("task type", event.type), "task", event, this.#listeners.failed.size > 0);
+    this.#notify(name, event);
+  }
+
+  emitStepFailed(event: TaskStepFailed): void {
+    this.#activity.countStepFailure(event);
+    this.#notify("stepFailed", event);
+  }
+
+  /** A listener's error is only a warning, because it must not change the outcome of a task. */
+  #notify<Name extends EventName>(name: Name, event: AllEvents[Name]): void {
     if (this.#listeners[name].size === 0) return;
     for (const listener of Array.from(this.#listeners[name])) {
       (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
@@ -95,6 +114,6 @@ export class WorkerEvents {
 }
 
 function check(call: string, name: unknown, listener: unknown): void {
-  is.oneOf("completed", "failed")(name, call, "event");
+  is.oneOf("completed", "failed", "stepFailed")(name, call, "event");
   is.callback(listener, call, "listener");
 }

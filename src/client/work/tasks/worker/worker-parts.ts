@@ -55,8 +55,9 @@ export interface TaskWorkerParts {
   readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   readonly schema: StandardSchema | undefined;
-  /** Added by the `TaskWorker`. */
+  /** The `TaskWorker` adds these two. */
   readonly onStepFailed?: (event: TaskStepFailed) => void;
+  readonly onStepDone?: (name: string) => void;
   /** Validates an input, and returns its stored form. */
   readonly storeInput: (input: unknown, call: string) => Promise<unknown>;
 }

@@ -1,0 +1,53 @@
+/** Counts the attempts of a task type's steps. Only a name that has failed gets series, because names are unbounded. */
+import { errorType, OTHER, withoutIds } from "./attributes.ts";
+import type { Sample } from "./instruments.ts";
+
+const MAX_STEPS = 20;
+const MAX_ERROR_TYPES = 5;
+
+interface Counts {
+  successes: number;
+  /** By error type. */
+  readonly failures: Map<string, number>;
+}
+
+export class StepCounters {
+  readonly #steps = new Map<string, Counts>();
+
+  addFailure(step: string, error: unknown): void {
+    const name = labelIn(this.#steps, withoutIds(step), MAX_STEPS);
+    const counts = this.#steps.get(name) ?? { successes: 0, failures: new Map<string, number>() };
+    this.#steps.set(name, counts);
+    const type = labelIn(counts.failures, boundedErrorType(error), MAX_ERROR_TYPES);
+    counts.failures.set(type, (counts.failures.get(type) ?? 0) + 1);
+  }
+
+  addSuccess(step: string): void {
+    if (this.#steps.size === 0) return;
+    const counts = this.#steps.get(labelIn(this.#steps, withoutIds(step), MAX_STEPS));
+    if (counts !== undefined) counts.successes += 1;
+  }
+
+  *samples(type: string): Generator<Sample> {
+    for (const [name, { successes, failures }] of this.#steps) {
+      const attributes = { "quorate.task.type": type, "quorate.step.name": name };
+      yield ["quorate.step.successes", attributes, successes];
+      for (const [error, count] of failures)
+        yield ["quorate.step.failures", { ...attributes, "error.type": error }, count];
+    }
+  }
+}
+
+function labelIn(known: ReadonlyMap<string, unknown>, value: string, max: number): string {
+  return known.has(value) || known.size < max ? value : OTHER;
+}
+
+/** An application can give an error any name. */
+function boundedErrorType(error: unknown): string {
+  try {
+    return /^[\w$.-]{1,64}$/.exec(errorType(error))?.[0] ?? OTHER;
+  } catch {
+    // A getter or a proxy threw.
+    return OTHER;
+  }
+}
