@@ -151,6 +151,14 @@ export function addClientOptions(command: Command, hidden = false): Command {
   return command;
 }
 
+/** Returns the client options on the command line, before or after the subcommand. A switch has the value true. */
+export function givenClientFlags(command: Command): (readonly [flag: string, value: string | true])[] {
+  return [...clientOptions, ...clientSwitches, { key: "dataDir", flags: "--data-dir" }].flatMap(({ key, flags }) => {
+    const value: string | true | undefined = command.getOptionValue(key) ?? command.optsWithGlobals()[key];
+    return value === undefined ? [] : [[`--${new Option(flags).name()}`, value] as const];
+  });
+}
+
 function hasOption(command: Command, flag: string): boolean {
   return command.options.some(({ long }) => long === flag);
 }

@@ -1,6 +1,8 @@
 /** Reads JSON requests, and writes responses with the dashboard's security headers. */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { messageIn } from "../client/work/tasks/state/advice.ts";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
+import { AS_BUTTONS } from "./advice.ts";
 
 /** The body of every error response. */
 export interface ErrorBody {
@@ -64,7 +66,8 @@ export function sendError(response: ServerResponse, error: unknown): void {
 
 function asHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error;
-  if (error instanceof QuorateError) return new HttpError(HTTP_STATUS[error.status] ?? 500, error.code, error.message);
+  if (error instanceof QuorateError)
+    return new HttpError(HTTP_STATUS[error.status] ?? 500, error.code, messageIn(AS_BUTTONS, error));
   return new HttpError(500, "INTERNAL", isError(error) ? error.message : String(error));
 }
 

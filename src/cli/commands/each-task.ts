@@ -2,6 +2,7 @@
 import type { Command } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
+import { reworded, wordingOf } from "../../client/work/tasks/state/advice.ts";
 import type { TaskType } from "../../client/work/tasks/task-type.ts";
 import type { LibraryContext } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
@@ -113,7 +114,7 @@ export async function forEachTask(
       await terminal.drained?.();
     } else if (concernsOneTask(result.reason)) {
       counts.set("with an error", ++errors);
-      terminal.err(`${jsonText(id)}: ${oneLine(result.reason)}\n`);
+      terminal.err(`${jsonText(id)}: ${oneLine(reworded(wordingOf(q.store.clock), result.reason))}\n`);
     } else throw result.reason;
   };
 

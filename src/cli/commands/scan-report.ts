@@ -15,15 +15,21 @@ export class ScanReport implements Disposable {
   /**
    * @param describe says what has happened to the matching tasks, such as "7 cancelled"
    * @param isLogged whether to report progress to a file or pipe too
+   * @param remedy what to do after an interruption
    */
-  constructor(terminal: Terminal, describe: (matched: number) => string, isLogged = true) {
+  constructor(
+    terminal: Terminal,
+    describe: (matched: number) => string,
+    isLogged = true,
+    remedy = "repeat the command to complete it",
+  ) {
     const line = (this.#line = new ProgressLine(terminal));
     const text = (): string => `${this.#progress.examined} examined, ${describe(this.#progress.matched)}`;
     const intervalMs = INTERVAL_MS[line.isLive ? "terminal" : "log"];
     this.#timer = line.isLive || isLogged ? setInterval(() => line.show(text()), intervalMs).unref() : undefined;
     this.#interruption = onInterruption((signal) => {
       this.clear();
-      terminal.err(`stopped by ${signal} after at least ${text()}; repeat the command to complete it\n`);
+      terminal.err(`stopped by ${signal} after at least ${text()}; ${remedy}\n`);
     });
   }
 

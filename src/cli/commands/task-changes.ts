@@ -4,7 +4,7 @@ import type { CancelAllOptions, TaskPurgeOptions } from "../../client/work/tasks
 import type { TaskRetryOptions } from "../../client/work/tasks/changes/retry.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
-import { addClientOptions, type Output, withQuorate } from "../client-options.ts";
+import { addClientOptions, type Output } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
@@ -12,6 +12,7 @@ import type { Terminal } from "../terminal.ts";
 import { explainEmptySelection, type SelectionContext } from "./empty-selection.ts";
 import { setHelp } from "./help.ts";
 import { ScanReport } from "./scan-report.ts";
+import { rewindOfFailed, withTaskAdvice } from "./task-advice.ts";
 import { addFilter, givenFilterFlags, isSearch, refuseFilter, STATES, selectionOf, UNFINISHED } from "./task-filter.ts";
 import { addStepChoice, type StepChoice } from "./task-step.ts";
 import { escapeText, jsonText, longDuration, statesOption, tabSeparated, withoutUndefined } from "./work-arguments.ts";
@@ -53,7 +54,8 @@ export function addTaskChanges(task: Command, terminal: Terminal): void {
 function filterOf(id: string | undefined, command: Command): object {
   const { all = false, prefix, limit } = command.opts<{ all?: boolean; prefix?: string; limit?: number }>();
   if (all === (id !== undefined)) throw usageError("give either a task ID or --all");
-  if (!all && (prefix ?? limit) !== undefined) throw usageError("--prefix and --limit need --all instead of a task ID");
+  if (!all && (prefix ?? limit) !== undefined)
+    throw usageError("--prefix and --limit need --all instead of a task ID: omit them to select only that task");
   if (!all) refuseFilter(givenFilterFlags(command), "a task ID");
   return selectionOf(command);
 }
@@ -65,7 +67,10 @@ async function changeSelected(
   done: string,
   change: (onProgress: ScanReport["onProgress"]) => Promise<number>,
 ): Promise<number> {
-  using report = new ScanReport(context.terminal, (changed) => `${changed} ${done}`, isSearch(command));
+  const { limit } = command.opts<{ limit?: number }>();
+  const remedy =
+    limit === undefined ? undefined : `repeating the command changes up to ${limit} more, so lower --limit`;
+  using report = new ScanReport(context.terminal, (changed) => `${changed} ${done}`, isSearch(command), remedy);
   const count = await change(report.onProgress);
   report.clear();
   if (count === 0) await explainEmptySelection(context, type, selectionOf(command));
@@ -107,7 +112,7 @@ function addCancel(task: Command, terminal: Terminal): void {
   );
   addClientOptions(command).action((type: string, id: string | undefined) => {
     const filter: CancelAllOptions = filterOf(id, command);
-    return withQuorate(terminal, command, {}, async ({ q, print, call, format }) => {
+    return withTaskAdvice(terminal, command, async ({ q, print, call, format }) => {
       const tasks = q.tasks.type(type);
       if (id !== undefined)
         return print(resultOutput(type, id, (await tasks.handle(id).cancel()) ? "cancelled" : "had ended before"));
@@ -145,7 +150,7 @@ function addReschedule(task: Command, terminal: Terminal): void {
     ) => {
       if (steps && delayMs === undefined) throw usageError("--steps needs --delay, such as --delay 0s");
       if ((delayMs ?? priority) === undefined) throw usageError("give --delay, --priority or both");
-      return withQuorate(terminal, command, {}, async ({ q, print, call }) => {
+      return withTaskAdvice(terminal, command, async ({ q, print, call }) => {
         const handle = q.tasks.type(type).handle(id);
         if (!(await handle.reschedule({ ...withoutUndefined({ delayMs, priority, steps }), ...call }))) {
           const status = await handle.status(call);
@@ -183,10 +188,10 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
     ]);
     addClientOptions(command).action((type: string, id: string | undefined, flags: StepFlags & RemoveFlags) => {
       const filter = filterOf(id, command);
-      const from = stepOf(id, flags);
+      const from = stepOf(command, id, flags);
       const keep = flags.keepSteps && { keepSteps: true };
       const only = flags.ifFailed === true ? ({ state: "failed" } as const) : undefined;
-      return withQuorate(terminal, command, {}, async ({ q, print, call, format }) => {
+      return withTaskAdvice(terminal, command, async ({ q, print, call, format }) => {
         const tasks = q.tasks.type(type);
         const count =
           id === undefined
@@ -210,14 +215,21 @@ function addStepOptions(command: Command): void {
   command.option("--keep-steps", "confirm that the steps after the failure have undone nothing, and keep them");
 }
 
-function stepOf(id: string | undefined, { from, occurrence, kind }: StepFlags): Pick<TaskRetryOptions, "from"> {
+function stepOf(
+  command: Command,
+  id: string | undefined,
+  { from, occurrence, kind }: StepFlags,
+): Pick<TaskRetryOptions, "from"> {
   if (from === undefined) {
     if ((occurrence ?? kind) !== undefined) throw usageError("--occurrence and --kind need --from");
     return {};
   }
-  if (id === undefined)
-    throw usageError("--from needs a task ID instead of --all; for many tasks, use task rewind --include-failed");
-  return { from: { name: from, ...withoutUndefined({ occurrence, kind }) } };
+  const step = { name: from, ...withoutUndefined({ occurrence, kind }) };
+  if (id !== undefined) return { from: step };
+  throw usageError(
+    `--from needs a task ID instead of --all. For the same failed tasks, use ${rewindOfFailed(command, step)}. ` +
+      "It reuses their messages, such as approvals, unless you choose --messages discard. To see what would repeat, add --dry-run",
+  );
 }
 
 function addPurge(task: Command, terminal: Terminal): void {
@@ -238,7 +250,7 @@ function addPurge(task: Command, terminal: Terminal): void {
       throw usageError("required option '--state <state>' not specified: give it, or --stage");
     if (flags.all !== true) throw usageError("purge deletes every matching task permanently: confirm with --all");
     const filter = filterOf(undefined, command) as TaskPurgeOptions;
-    return withQuorate(terminal, command, {}, async ({ q, print, call, format }) => {
+    return withTaskAdvice(terminal, command, async ({ q, print, call, format }) => {
       const count = await changeSelected({ q, call, terminal, format }, command, type, "purged", (onProgress) =>
         q.tasks.type(type).purge({ ...filter, onProgress }),
       );

@@ -86,7 +86,8 @@ export function isSearch(command: Command): boolean {
 
 /** A filter that is ignored could change a task that the user meant to exclude. */
 export function refuseFilter(flags: readonly string[], source: string): void {
-  if (flags.length > 0) throw usageError(`${flags[0]} needs --all instead of ${source}`);
+  if (flags.length > 0)
+    throw usageError(`${flags[0]} needs --all instead of ${source}: omit it to select only the given tasks`);
 }
 
 export function selectionOf(command: Command, defaultStep?: string): Selection {

@@ -5,13 +5,14 @@ import type { TaskHandle } from "../../client/work/tasks/handle.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 import type { TaskType } from "../../client/work/tasks/task-type.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import { addClientOptions, withQuorate } from "../client-options.ts";
+import { addClientOptions } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";
 import { type Terminal, warn } from "../terminal.ts";
 import { addTargets, forEachTask, type TaskLine, targetsOf } from "./each-task.ts";
 import { setHelp } from "./help.ts";
 import { ScanReport } from "./scan-report.ts";
+import { withTaskAdvice } from "./task-advice.ts";
 import { addFilter, nonEmpty, REPAIRABLE, type Selection, selectionOf, UNFINISHED } from "./task-filter.ts";
 import { addStepChoice, type StepChoice } from "./task-step.ts";
 import { escapeText, jsonText, statesOption, withoutUndefined } from "./work-arguments.ts";
@@ -65,7 +66,7 @@ export function addRewind(task: Command, terminal: Terminal): void {
       throw usageError("failed tasks are rewound only with --include-failed");
     const filter = { state: includeFailed ? REPAIRABLE : UNFINISHED, ...given };
     const targets = await targetsOf(terminal, command, taskId, filter);
-    await withQuorate(terminal, command, {}, async (context) => {
+    await withTaskAdvice(terminal, command, async (context) => {
       const tasks = context.q.tasks.type(type);
       if (flags.all && !includeFailed) await warnOfFailed(terminal, tasks, given);
       await forEachTask(context, tasks, targets, {
@@ -91,7 +92,7 @@ async function rewind(handle: TaskHandle<unknown>, options: TaskRewindOptions): 
   if (outcome === "cancelling") throw invalidArgument(`${task} is being cancelled, so it cannot be rewound`);
   if (outcome === "finished")
     throw invalidArgument(
-      `${task} has finished, so it cannot be rewound; if it has failed, add --include-failed, or use task retry --from`,
+      `${task} has finished, so it cannot be rewound${options.includeFailed ? "" : "; if it has failed, add --include-failed"}`,
     );
   const effects = {
     repeats: steps.map(
@@ -122,7 +123,7 @@ export function addWake(task: Command, terminal: Terminal): void {
   );
   addClientOptions(command).action(async (type: string, id: string | undefined) => {
     const targets = await targetsOf(terminal, command, id, { ...selectionOf(command), stage: "suspended" });
-    await withQuorate(terminal, command, {}, (context) =>
+    await withTaskAdvice(terminal, command, (context) =>
       forEachTask(context, context.q.tasks.type(type), targets, {
         headers: ["OUTCOME"],
         run: async (handle) => {

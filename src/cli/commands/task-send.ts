@@ -1,10 +1,11 @@
 /** Implements `quorate task send`. */
 import type { Command } from "commander";
-import { addClientOptions, withQuorate } from "../client-options.ts";
+import { addClientOptions } from "../client-options.ts";
 import { table } from "../format/table.ts";
 import { type OptionalInput, readJsonArgument, readOptionalJson } from "../input.ts";
 import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
+import { withTaskAdvice } from "./task-advice.ts";
 import { escapeText, tabSeparated, withoutUndefined } from "./work-arguments.ts";
 
 /** The default is not null, which a handler could not tell from the timeout of its `receive()`. */
@@ -32,7 +33,7 @@ export function addSend(task: Command, terminal: Terminal): void {
       const value = await (argument === undefined
         ? readOptionalJson(terminal, VALUE)
         : readJsonArgument(terminal, "the value", argument));
-      await withQuorate(terminal, command, {}, async ({ q, print, call }) => {
+      await withTaskAdvice(terminal, command, async ({ q, print, call }) => {
         const options = { ...withoutUndefined({ id: flags.id }), ...call };
         const { duplicate } = await q.tasks.type(type).handle(id).send(name, value, options);
         print({

@@ -5,13 +5,14 @@ import type { TaskHandle } from "../../client/work/tasks/handle.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 import type { StepKind } from "../../client/work/tasks/state/record.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import { addClientOptions, withQuorate } from "../client-options.ts";
+import { addClientOptions } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
 import { addTargets, forEachTask, type TaskLine, targetsOf } from "./each-task.ts";
 import { setHelp } from "./help.ts";
+import { withTaskAdvice } from "./task-advice.ts";
 import { addFilter, STATES, selectionOf } from "./task-filter.ts";
 import { escapeText, jsonText, statesOption, withoutUndefined } from "./work-arguments.ts";
 
@@ -56,7 +57,7 @@ export function addStep(task: Command, terminal: Terminal): void {
     const keys = (await import("../ui/encryption-keys.ts")).readEncryptionKeys(flags.encryptionKeysFile, terminal);
     const codec = keys && (await import("../../encryption/index.ts")).encrypted({ keys, allowPlaintext: true });
     const targets = await targetsOf(terminal, command, id, selectionOf(command), "--step");
-    await withQuorate(terminal, command, {}, (context) => {
+    await withTaskAdvice(terminal, command, (context) => {
       // Under a name that no type has, the keys decrypt, but never change the type's encryption mark.
       const tasks = context.q.tasks.withCodecs(() => new Map(codec && [["", codec]])).type(type);
       return forEachTask(context, tasks, targets, {

@@ -2,6 +2,7 @@
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
+import { AS_CODE, type Remedy, wordingOf } from "../state/advice.ts";
 import { keysOf } from "../state/child-outcome.ts";
 import { decodeRecord } from "../state/format.ts";
 import type { TaskReference } from "../state/record.ts";
@@ -23,10 +24,12 @@ export async function checkParent(
   return () => {
     if (reason === null) return;
     const subject = `task ${JSON.stringify(typeContext.type)}: a child was retried, but its parent ${reason}`;
+    const say = wordingOf(typeContext.store.clock);
+    const use = (remedy: Remedy): string => (say === AS_CODE ? say.remedy(remedy) : `use ${say.remedy(remedy)} on`);
     logOf(typeContext.store.clock).warnOnce(
       `${subject}, so the result of ${id} may go unused by the task ${parent.id} of type ` +
-        `${JSON.stringify(parent.type)}; if the parent fails or has failed, retry() the parent, ` +
-        "which also retries its failed children; otherwise cancel() the child unless you want its side effects",
+        `${JSON.stringify(parent.type)}; if the parent fails or has failed, ${use({ action: "retry", ...parent })} the parent, ` +
+        `which also retries its failed children; otherwise ${use({ action: "cancel", id })} the child unless you want its side effects`,
       "QUORATE_PARENT_MOVED_ON",
       subject,
     );

@@ -2,6 +2,7 @@
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { type Advice, AS_CODE, messageIn, withAdvice, wordingOf } from "../state/advice.ts";
 import type { TaskReference } from "../state/record.ts";
 import {
   type ChildOutcome,
@@ -72,19 +73,17 @@ export async function requireChildren(
   });
   const missing = calls.find((_, at) => records !== null && records[at] === undefined);
   if (missing === undefined) return;
-  const from = JSON.stringify(missing, ["name", "occurrence", "kind"]);
-  throw new QuorateError(
-    "FAILED_PRECONDITION",
-    GrpcStatus.failedPrecondition,
+  const message: Advice = (say) =>
     `the task ${id} of type ${JSON.stringify(type)} was not retried: its child ${missing.child.id} no longer exists, ` +
-      `and a new one could repeat finished work with new idempotency keys. If that is safe, use retry({ from: ${from} }). ` +
-      `To avoid this, keep tasks of type ${JSON.stringify(missing.child.type)} for as long as their failed parents`,
-  );
+    "and a new one could repeat finished work with new idempotency keys. " +
+    `If that is safe, use ${say.remedy({ action: "retryFrom", id, from: missing })}. ` +
+    `To avoid this, keep tasks of type ${JSON.stringify(missing.child.type)} for as long as their failed parents`;
+  throw withAdvice(new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message(AS_CODE)), message);
 }
 
 /** Reports a refusal that no caller receives, and rethrows any other error. */
 export function warnIfRefused({ store }: TaskTypeContext, error: unknown): false {
   if (!(error instanceof QuorateError) || error.code !== "FAILED_PRECONDITION") throw error;
-  logOf(store.clock).warnOnce(error.message, "QUORATE_RETRY_REFUSED", error.message);
+  logOf(store.clock).warnOnce(messageIn(wordingOf(store.clock), error), "QUORATE_RETRY_REFUSED", error.message);
   return false;
 }

@@ -2,6 +2,7 @@
 import { invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { withAdvice } from "../state/advice.ts";
 import { bindToBranches } from "../state/branch-messages.ts";
 import { encodeCleanups } from "../state/cleanup-marker.ts";
 import { mayReorder, renewGeneration } from "../state/generations.ts";
@@ -279,5 +280,10 @@ function select(id: string, steps: readonly Step[], from: StepSelector): Step {
   const names = [...new Set(steps.map((step) => JSON.stringify(step.name)))].slice(0, MAX_LISTED_NAMES);
   const which = `${JSON.stringify(name)}${kind === undefined ? "" : ` of kind ${kind}`}${occurrence > 1 ? ` with occurrence ${occurrence}` : ""}`;
   const remedy = names.length === 0 ? "it has no steps, so omit from" : `use one of ${names.join(", ")}`;
-  throw invalidArgument(`task.retry: the task ${id} has no step ${which}: ${remedy}`);
+  const problem = `the task ${id} has no step ${which}`;
+  throw withAdvice(invalidArgument(`task.retry: ${problem}: ${remedy}`), (say) =>
+    names.length === 0
+      ? `${problem}: it has no steps, so use ${say.remedy({ action: "retry", id })}`
+      : `${problem}: ${remedy}`,
+  );
 }

@@ -1,5 +1,5 @@
 /** Which retries a task with `onAmbiguity: "refuse"` rejects. They are decided from its stored steps, before any write. */
-import { retryRefused, selectorOf, sharedName } from "../state/ambiguity.ts";
+import { retryRefused, sharedName } from "../state/ambiguity.ts";
 import { storedReplayOptions } from "../state/replay-options.ts";
 import { PATHS, type Step, type StepData } from "../state/step-format.ts";
 import { isUnplaced } from "../state/step-order.ts";
@@ -31,7 +31,7 @@ export function followersOf(id: string, repeated: ReadonlySet<Step>, kept: reado
   const names = new Set(placed.filter(({ occurrence }) => occurrence > 1).map(({ kind, name }) => `${kind} ${name}`));
   // An output with a digest is matched by its value.
   const shared = steps.find(({ kind, name, digest }) => digest === undefined && names.has(`${kind} ${name}`));
-  if (shared !== undefined) throw retryRefused(id, sharedName(shared, failed));
+  if (shared !== undefined) throw retryRefused(id, (say) => sharedName(shared, failed, say, id));
   return steps.length === 0 ? null : { failed, steps: new Set(steps) };
 }
 
@@ -41,10 +41,12 @@ export function refusePlainRetry(id: string, { failed, steps }: Followers): neve
   const rest = names.length > MAX_LISTED_NAMES ? ` and ${names.length - MAX_LISTED_NAMES} more` : "";
   throw retryRefused(
     id,
-    `${names.slice(0, MAX_LISTED_NAMES).join(", ")}${rest} followed the failure of ${JSON.stringify(failed.name)}. ` +
-      "If that was a finally block or another branch, use retry({ keepSteps: " +
-      "true }), and no step with such a name runs again. If it was a catch block, " +
-      `use retry({ from }) with the first step that it has undone, or else retry({ from: ${selectorOf(failed)} })`,
+    (say) =>
+      `${names.slice(0, MAX_LISTED_NAMES).join(", ")}${rest} followed the failure of ${JSON.stringify(failed.name)}. ` +
+      `If that was a finally block or another branch, use ${say.remedy({ action: "keepSteps", id })}, ` +
+      "and no step with such a name runs again. If it was a catch block, " +
+      `use ${say.remedy({ action: "retryFrom", id })} with the first step that it has undone, ` +
+      `or else ${say.remedy({ action: "retryFrom", id, from: failed })}`,
   );
 }
 
@@ -60,7 +62,8 @@ export function hasLostRace(id: string, data: StepData, receive: Step, steps: re
   if (!hasMessage || !steps.some(({ finished = 0 }) => finished > started)) return false;
   throw retryRefused(
     id,
-    `receive(${JSON.stringify(name)}) may have lost a race before its message arrived, and would now win it. ` +
-      `Use rewind({ from: ${selectorOf(from)}, includeFailed: true, messages }) with "keep" or "discard"`,
+    (say) =>
+      `receive(${JSON.stringify(name)}) may have lost a race before its message arrived, and would now win it. ` +
+      `Use ${say.remedy({ action: "rewind", id, from })} with "keep" or "discard"`,
   );
 }

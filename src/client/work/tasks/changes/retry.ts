@@ -9,6 +9,7 @@ import { readKeys } from "../../../kv/multi-read.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import type { ExtraOps } from "../../queue/store/new-message.ts";
+import { withAdvice } from "../state/advice.ts";
 import { childRefused, retryRefused } from "../state/ambiguity.ts";
 import { taskUnknown } from "../state/errors.ts";
 import { decodeHistory } from "../state/format.ts";
@@ -81,7 +82,11 @@ export async function retryTask(
 
 export function requireInput({ id, history }: FailedTask): void {
   if (history.input !== undefined || history.chunks !== undefined) return;
-  throw invalidArgument(`the input of task ${id} was not retained: remove() the task and submit it again`);
+  const problem = `the input of task ${id} was not retained`;
+  throw withAdvice(
+    invalidArgument(`${problem}: remove() the task and submit it again`),
+    (say) => `${problem}: use ${say.remedy({ action: "remove", id })}, and submit it again`,
+  );
 }
 
 export async function readFailed(
@@ -159,7 +164,8 @@ async function checkedPlan(
     try {
       await checkRetry(typeContext.otherType(child.type), child.id, { keepSteps }, ctx);
     } catch (error) {
-      if (hasCode(error, "FAILED_PRECONDITION")) throw retryRefused(id, childRefused(child, error as Error));
+      if (hasCode(error, "FAILED_PRECONDITION"))
+        throw retryRefused(id, (say) => childRefused(child, error as Error, say));
       // The retry itself needs no access to the children, and the parent's worker checks them again.
       if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
     }

@@ -1,6 +1,7 @@
 /** Decides what a rewind changes. It discards steps as `retry({ from })` does, and leaves the other branches alone. */
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { type Advice, AS_CODE, withAdvice } from "../state/advice.ts";
 import { headsIn, OUTPUTS } from "../state/output-format.ts";
 import { encodeJson, type StepKind, type TaskReference } from "../state/record.ts";
 import { type RewindWork, timelineEntry } from "../state/rewind-format.ts";
@@ -134,15 +135,20 @@ function selectOne(id: string, steps: readonly Step[], from: StepSelector): Step
   if (last !== undefined && matches.length === 1) return last;
   const which = `${JSON.stringify(name)}${kind ? ` of kind ${kind}` : ""}${occurrence ? ` with occurrence ${occurrence}` : ""}`;
   if (last !== undefined) {
-    throw invalidArgument(
-      `task.rewind: the step ${which} is ambiguous, because the task ${id} has ${matches.length} of them: ` +
-        `give its occurrence and kind, such as ${JSON.stringify(last, ["name", "occurrence", "kind"])} for the last`,
+    throw refused(
+      (say) =>
+        `the step ${which} is ambiguous, because the task ${id} has ${matches.length} of them: ` +
+        `give its occurrence and kind, such as ${say.selector(last)} for the last`,
     );
   }
   const names = [...new Set(steps.map((step) => JSON.stringify(step.name)))].slice(0, MAX_LISTED_NAMES);
   const remedy =
     names.length === 0 ? "it has no stored steps, so it runs them all anyway" : `use one of ${names.join(", ")}`;
-  throw invalidArgument(`task.rewind: the task ${id} has no step ${which}: ${remedy}`);
+  throw refused(() => `the task ${id} has no step ${which}: ${remedy}`);
+}
+
+function refused(message: Advice): Error {
+  return withAdvice(invalidArgument(`task.rewind: ${message(AS_CODE)}`), message);
 }
 
 /** A repeated step counts as stored if its SQL may have committed. The next holder resolves the completions of kept steps. */

@@ -16,6 +16,7 @@ import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { isRefusal, outcomeUnknown } from "../../../session/errors.ts";
 import { attemptCountOf } from "../../queue/store/attempt-count.ts";
+import { withAdvice } from "../state/advice.ts";
 import { taskUnknown } from "../state/errors.ts";
 import type { Change } from "../state/events.ts";
 import { decodeLock, fitsOneTransaction, type RewindWork, rewindIdPath, stepOps } from "../state/rewind-format.ts";
@@ -244,8 +245,12 @@ class Rewind {
     const { phase, token } = decodeLock(kv);
     if (this.#options.dryRun) {
       if (!isAbandoned) return;
-      const message = `${CALL}: an interrupted rewind has locked the task ${this.#id}: repeat that call without dryRun, or start a worker`;
-      throw new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message);
+      const problem = `an interrupted rewind has locked the task ${this.#id}`;
+      const message = `${CALL}: ${problem}: repeat that call without dryRun, or start a worker`;
+      throw withAdvice(
+        new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message),
+        () => `${problem}: repeat that rewind, which a dry run cannot complete, or start a worker`,
+      );
     }
     if (phase === "applying" || isAbandoned || this.#tries.has(token)) {
       await completeRewind(this.#typeContext, this.#id, kv, this.#ctx);

@@ -7,6 +7,7 @@ import { malformed } from "../../../kv/errors.ts";
 import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import type { ReadRange } from "../../chunks.ts";
 import type { StepSelector } from "../changes/retry-plan.ts";
+import { withAdvice } from "../state/advice.ts";
 import { taskUnknown } from "../state/errors.ts";
 import { decodeRecord } from "../state/format.ts";
 import type { TaskRecord } from "../state/record.ts";
@@ -42,7 +43,8 @@ export async function lookUpStep(
   const name = JSON.stringify(step.name);
   if (other !== undefined) {
     const example = `{ name: ${name}, kind: "${step.kind}", occurrence: ${step.occurrence} }`;
-    throw invalidArgument(`task.step: the task ${id} has several steps named ${name}: select one, as in ${example}`);
+    const problem = `the task ${id} has several steps named ${name}: select one, as in`;
+    throw withAdvice(invalidArgument(`task.step: ${problem} ${example}`), (say) => `${problem} ${say.selector(step)}`);
   }
   const summary = summaryOf(typeContext, step, state === "open");
   if (step.state !== "done") return summary;

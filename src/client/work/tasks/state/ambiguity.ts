@@ -1,6 +1,7 @@
 /** The errors of `onAmbiguity: "refuse"`. */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { type Advice, AS_CODE, messageIn, type Wording, withAdvice } from "./advice.ts";
 import type { TaskReference } from "./record.ts";
 import type { StepIdentity } from "./step-format.ts";
 import type { TaskError } from "./task-error.ts";
@@ -10,9 +11,10 @@ const SUFFIX = ' (onAmbiguity is "refuse")';
 const MAX_INHERITED_LENGTH = 1_500;
 
 /** Rejects an operator's call, which has changed nothing. */
-export function retryRefused(id: string, problem: string): QuorateError {
-  const message = `the task ${id} was not retried: ${problem}${SUFFIX}`;
-  return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message);
+export function retryRefused(id: string, problem: Advice): QuorateError {
+  const message: Advice = (say) => `the task ${id} was not retried: ${problem(say)}`;
+  const error = new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message(AS_CODE) + SUFFIX);
+  return withAdvice(error, message);
 }
 
 const runRefusals = new WeakMap<QuorateError, RefusedCall>();
@@ -46,7 +48,8 @@ export function uncertainOwner(method: string, name: unknown, step: string): Quo
   );
 }
 
-export function childRefused({ type }: TaskReference, { message }: Error): string {
+export function childRefused({ type }: TaskReference, error: Error, say: Wording = AS_CODE): string {
+  const message = messageIn({ ...say, remedy: (remedy) => say.remedy({ type, ...remedy }) }, error);
   return `retry its child of type ${JSON.stringify(type)} first, because ${message.replace(SUFFIX, "")}`;
 }
 
@@ -58,15 +61,11 @@ export function inheritedRefusal({ message, cause }: TaskError): QuorateError | 
   return runRefused(message.slice(-MAX_INHERITED_LENGTH, -SUFFIX.length), "wait");
 }
 
-export function selectorOf({ name, occurrence, kind }: StepIdentity): string {
-  return JSON.stringify({ name, occurrence, kind });
-}
-
-export function sharedName({ name }: StepIdentity, failed: StepIdentity): string {
+export function sharedName({ name }: StepIdentity, failed: StepIdentity, say: Wording = AS_CODE, id = ""): string {
   return (
     `several calls share the name ${JSON.stringify(name)}, ` +
     `and one of them followed the failure of ${JSON.stringify(failed.name)}, so they can get each other's steps. ` +
-    `Use retry({ from: ${selectorOf(failed)} }), which repeats that step with its key, ` +
+    `Use ${say.remedy({ action: "retryFrom", id, from: failed })}, which repeats that step with its key, ` +
     "and those that started after its failure with new keys. For new tasks, give each step its own name"
   );
 }

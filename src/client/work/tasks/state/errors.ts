@@ -3,6 +3,7 @@ import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { isBadSnoozeDelay } from "../../../context/snooze.ts";
 import { isNonRetryableError } from "../../non-retryable.ts";
+import { withAdvice } from "./advice.ts";
 
 /**
  * Returns true if retrying cannot help a worker's background work on blocked tasks. A malformed task was written by
@@ -33,8 +34,10 @@ export function taskCancelled(id: string): QuorateError {
 
 export function taskFinished(id: string, state: string): QuorateError {
   const remedy = state === "failed" ? "; retry() it first" : "";
-  const message = `the task ${id} is ${state} and can receive no message${remedy}`;
-  return new QuorateError("TASK_FINISHED", GrpcStatus.failedPrecondition, message);
+  const problem = `the task ${id} is ${state} and can receive no message`;
+  const error = new QuorateError("TASK_FINISHED", GrpcStatus.failedPrecondition, problem + remedy);
+  if (state !== "failed") return error;
+  return withAdvice(error, (say) => `${problem}; first use ${say.remedy({ action: "retry", id })}`);
 }
 
 /** The reason of the signal of a suspended task. */

@@ -1,0 +1,21 @@
+/** Words the remedies of task errors as the dashboard's buttons. */
+import type { Remedy, Wording } from "../client/work/tasks/state/advice.ts";
+
+export const BUTTONS: Readonly<Record<Remedy["action"], string>> = {
+  retry: "Retry",
+  keepSteps: "Keep steps and rerun",
+  retryFrom: "Retry from here",
+  rewind: "Rewind to here",
+  remove: "Remove",
+  cancel: "Cancel task",
+};
+
+export const AS_BUTTONS: Wording = {
+  selector: ({ kind, name, occurrence }) =>
+    `the ${kind} ${JSON.stringify(name)}${occurrence > 1 ? ` #${occurrence}` : ""}`,
+  remedy: (remedy) => {
+    const step = "from" in remedy ? ` at ${AS_BUTTONS.selector(remedy.from)}` : "";
+    const page = remedy.type === undefined ? "" : ` on the page of the task ${JSON.stringify(remedy.id)}`;
+    return `"${BUTTONS[remedy.action]}"${step}${page}`;
+  },
+};
