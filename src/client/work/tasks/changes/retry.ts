@@ -2,6 +2,7 @@
 
 import { addedLater, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
@@ -9,7 +10,7 @@ import { readKeys } from "../../../kv/multi-read.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import type { ExtraOps } from "../../queue/store/new-message.ts";
-import { withAdvice } from "../state/advice.ts";
+import { withAdvice, wordingOf } from "../state/advice.ts";
 import { childRefused, retryRefused } from "../state/ambiguity.ts";
 import { taskUnknown } from "../state/errors.ts";
 import { decodeHistory } from "../state/format.ts";
@@ -124,14 +125,32 @@ export async function resubmit(
   const steps = await readFailedSteps(typeContext, task, ctx);
   if (steps === null) return false;
   const { data } = steps;
-  const { orphans } = await checkedPlan(typeContext, task.id, steps, { from, keepSteps }, ctx);
-  return await reopen(
+  const { orphans, retried } = await checkedPlan(typeContext, task.id, steps, { from, keepSteps }, ctx);
+  const isRetried = await reopen(
     typeContext,
     task,
     { data, orphans, name: keepSteps ? { from, keepSteps } : from },
     call,
     ctx,
     parentClaim,
+  );
+  if (isRetried && from === undefined && retried.length === 0) warnOfKeptError(typeContext, task.id, data);
+  return isRetried;
+}
+
+/** The stored steps cannot tell whether a caught error has led to the task's failure, so the retry is not refused. */
+function warnOfKeptError({ type, store }: TaskTypeContext, id: string, data: StepData): void {
+  const from = stepsIn(data).findLast(({ state }) => state === "failed");
+  if (from === undefined) return;
+  const say = wordingOf(store.clock);
+  logOf(store.clock).warnOnce(
+    `task ${JSON.stringify(type)}: the retry of the task ${id} does not repeat the failed ${from.kind} ` +
+      `${JSON.stringify(from.name)}, because its handler had continued after that error, and now gets it again. ` +
+      `If that fails the task, use ${say.remedy({ action: "retryFrom", type, id, from })}, which also repeats the later steps. ` +
+      "If a catch block has undone earlier steps, select the first of those instead",
+    "QUORATE_STEP_SKIPPED",
+    `kept error in task ${type}`,
+    { taskType: type, taskId: id },
   );
 }
 

@@ -35,6 +35,8 @@ export class StepFunctions {
   readonly effects: StepEffects;
   /** The functions that have timed out and not ended. */
   readonly timedOut: Map<StepScope, Step> = new Map();
+  /** The `timeoutMs` of each running step that has one. */
+  readonly timeouts: Map<Step, number> = new Map();
   longestMs = 0;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
@@ -191,6 +193,7 @@ export class StepFunctions {
       controller.abort(error);
     };
     const timer = hasTimeout ? this.#parts.typeContext.store.clock.after(timeoutMs, onTimeout) : null;
+    if (hasTimeout) this.timeouts.set(step, timeoutMs);
     this.#controllers.add(controller);
     const onEnded = (): void => {
       this.timedOut.delete(scope);
@@ -199,6 +202,7 @@ export class StepFunctions {
     void new Promise((settle) => settle(call())).then(resolve, reject).then(onEnded);
     return promise.finally(() => {
       timer?.cancel();
+      this.timeouts.delete(step);
       this.#controllers.delete(controller);
     });
   }

@@ -46,6 +46,13 @@ export function warnSkippedSteps(typeContext: TaskTypeContext, id: string, skipp
   warn(typeContext, "QUORATE_STEP_SKIPPED", `skipped steps of ${id}`, problem);
 }
 
+export function warnTimeoutCut(typeContext: TaskTypeContext, { name }: Step, timeoutMs: number, runMs: number): void {
+  const problem =
+    `runMs (${runMs} ms) has interrupted the step ${JSON.stringify(name)} before its timeoutMs (${timeoutMs} ms), ` +
+    "which uses an attempt of the task, not of the step. Raise runMs, or replace it with steps: { timeoutMs }";
+  warn(typeContext, "QUORATE_STEP_INTERRUPTED", "timeout above run limit", problem);
+}
+
 export function warnNestedCall(typeContext: TaskTypeContext, { message }: Error): void {
   warn(typeContext, "QUORATE_STEP_ERROR", "nested call", message);
 }

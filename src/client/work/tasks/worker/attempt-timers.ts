@@ -2,6 +2,7 @@
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { StepRunner } from "../steps/step-runner.ts";
+import { warnTimeoutCut } from "../steps/step-warnings.ts";
 import type { AttemptLimits } from "./worker-parts.ts";
 
 interface TimedRun {
@@ -74,6 +75,9 @@ export class AttemptTimers {
         `run limit in task ${type}`,
         { taskType: type, taskId: steps.parts.delivery.value.id },
       );
+    } else if (steps) {
+      const cut = [...steps.functions.timeouts].find(([, timeoutMs]) => timeoutMs >= runMs);
+      if (cut !== undefined) warnTimeoutCut(steps.parts.typeContext, ...cut, runMs);
     }
     this.#run.onTimeout("run", runMs);
   }
