@@ -7,6 +7,7 @@
  *
  *     all workers together have used that fraction ─▶ scan own partitions, and those that had messages to spare
  *     this worker alone has                        ─▶ scan all partitions, because their owners may be busy
+ *     a worker has left, and may have lost claims  ─▶ scan own partitions at once; a few workers scan all
  */
 
 import type { RequestOp } from "../../../../shared/wire/kv.ts";
@@ -27,6 +28,8 @@ const TICKETS_READ_PER_CLAIM = 4;
 /** This many tickets do not delay a scan. */
 const FEW_TICKETS = 128;
 const MIN_CLAIMS_PER_FULL_SCAN = 8;
+/** How many consumers scan all partitions after another has left. The cost of that must not grow with the fleet. */
+const FULL_SCANS_PER_DEPARTURE = 3;
 /** How many extra keys to list per partition, for claims and tickets that the consumer does not know yet. */
 const EXTRA_KEYS = 16;
 /** How long candidates that suffice for a claim put off a scan, in ms. */
@@ -64,6 +67,8 @@ interface Search {
   /** `Tickets.usedAt` at the last scan. */
   used: number;
   claimsSinceScan: number;
+  /** The last `FleetView.departures` that this search has seen. */
+  departures: number;
   /** All partitions are scanned when this reaches 1. It starts at random, so that workers do so at different times. */
   towardsFullScan: number;
   /** Whether the candidates get the larger half of the next claim that they share with tickets. */
@@ -90,6 +95,7 @@ export class Unticketed {
       scannedAt: 0,
       used: Number.NEGATIVE_INFINITY,
       claimsSinceScan: 0,
+      departures: parts.partitions.fleet.departures,
       towardsFullScan,
       isFavoured: true,
     }));
@@ -136,6 +142,7 @@ export class Unticketed {
     let search = this.#searches.find(
       ({ priority, candidates }) => priority === best || candidates.length > 0,
     ) as Search;
+    this.#noteDepartures(search);
     let urgent = await this.#scan(search, this.#duePartitions(search, want), want, ctx);
     if (urgent.length === 0 && search.priority < best && search.candidates.length === 0)
       return await this.#mostUrgent(want, ctx);
@@ -147,6 +154,16 @@ export class Unticketed {
       if (next.candidates.length > 0) search = next;
     }
     return search;
+  }
+
+  /** Makes a scan due if a consumer has left, unless scans are frequent anyway. */
+  #noteDepartures(search: Search): void {
+    const { fleet } = this.#parts.partitions;
+    if (search.departures === fleet.departures) return;
+    search.departures = fleet.departures;
+    if (this.#interval(search) === 0) return;
+    search.used = search.scannedAt = Number.NEGATIVE_INFINITY;
+    if (fleet.position < FULL_SCANS_PER_DEPARTURE) search.towardsFullScan = 1;
   }
 
   /** The number of claims between scans. */

@@ -32,6 +32,8 @@ export class FleetView {
   members: readonly PlacementNode[] = [];
   /** Whether `watch` keeps the view current, so that scans need not read the consumers. */
   isWatched = false;
+  /** Increases whenever consumers leave. The claims of a crashed one expire together with its key. */
+  departures = 0;
   readonly #store: Store;
   readonly #layout: Layout;
   readonly #listeners: ((now: number) => void)[] = [];
@@ -184,7 +186,10 @@ export class FleetView {
 
   #update(consumers: readonly KeyValue[]): void {
     if (this.matches(consumers)) return;
-    this.members = this.#parse(consumers);
+    const members = this.#parse(consumers);
+    const ids = new Set(members.map(({ id }) => id));
+    if (this.members.some(({ id }) => !ids.has(id))) this.departures += 1;
+    this.members = members;
     this.#notify();
   }
 
