@@ -42,7 +42,7 @@ test("no code but the table names a version", () => {
 test("an unknown version is refused", async () => {
   await using cluster = await testCluster({ members: 1 });
   const q = await cluster.connect();
-  for (const defaults of ["0.7", "0.6.0", "toString", 0.6]) {
+  for (const defaults of ["0.4", "0.6.0", "toString", 0.6]) {
     for (const call of [
       () => start({ dataDir: cwd, defaults }),
       () => connect(`unix://${cwd}/none`, { defaults }),
@@ -79,7 +79,7 @@ test("the Nest module, start(), the CLI and the checks pass it to their clients"
   for (const [command, variable, expected] of [
     [["worker", file], "0.6", /has true/],
     [["task", "replay", file, "--defaults=0.6"], "0.5", /has true/],
-    [["worker", file], "0.7", /QUORATE_DEFAULTS is "0.7": give 0.5 or 0.6/],
+    [["worker", file], "0.4", /QUORATE_DEFAULTS is "0.4": give 0.5 or 0.6/],
   ] as const) {
     const { stderr } = await quorate([...command, "--data-dir", dataDir], { cwd, env: { QUORATE_DEFAULTS: variable } });
     assert.match(stderr, expected);

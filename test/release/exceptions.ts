@@ -24,6 +24,15 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    unpromised: 'The tests use "0.7" as an unknown version of `defaults`. The current ones use another.',
+    tests: {
+      "8c514f1:test/arguments/defaults.slow.test.ts": [
+        "an unknown version is refused",
+        "the Nest module, start(), the CLI and the checks pass it to their clients",
+      ],
+    },
+  },
+  {
     flaky: "The test gives the first lookup of a service 20 ms of real time. A later response is a TIMEOUT.",
     tests: {
       "1bd7da4:test/discovery/service-fetch.test.ts": [

@@ -70,7 +70,7 @@ import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../work/wor
 
 /** Options shared by all features of a `Quorate` client. */
 export interface QuorateOptions {
-  /** Turns on the options that this release recommends. An explicit option wins. Give `"0.6"` in a new program. */
+  /** Turns on the options that this release recommends. An explicit option wins. Give `"0.7"` in a new program. */
   readonly defaults?: DefaultsVersion;
   /** TTL of the client's shared session, in ms. Default 10 s. */
   readonly sessionTtlMs?: number;
@@ -83,6 +83,7 @@ export interface QuorateOptions {
   /**
    * Ends those calls once the store has been unreachable or without a leader for this many ms of their wait. It never ends
    * a long call that the store is serving. `defaultTimeoutMs` replaces it. Default: no limit.
+   * From `defaults: "0.6"` on, the default is `15000`.
    */
   readonly outageTimeoutMs?: number;
   /** Settings for coordinating and recovering distributed transactions. */

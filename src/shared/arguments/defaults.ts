@@ -6,32 +6,39 @@ import type { Rule } from "./check.ts";
 import * as is from "./rules.ts";
 
 /** The release whose recommended options apply. `"0.5"` is the same as giving none. */
-export type DefaultsVersion = "0.5" | "0.6";
+export type DefaultsVersion = "0.5" | "0.6" | "0.7";
 
 /** The kinds of option objects. */
 export type DefaultsSection = "client" | "task" | "cancel" | "saga" | "mysql" | "balancer" | "caller" | "checkWorkflow";
 
 type Values = Readonly<Record<string, unknown>>;
 
+const OF_0_6 = {
+  client: { outageTimeoutMs: 15_000 },
+  task: {
+    onChangedPath: "hold",
+    stepErrors: "copy",
+    onAmbiguity: "refuse",
+    // `localBackoffMs` is the default `maxMs` of a retry policy.
+    steps: { attempts: "inherit", recordStart: true, localBackoffMs: 300_000 },
+    singleAttemptShutdown: "finish",
+    refundTypeRate: true,
+  },
+  cancel: { allDescendantsUnlessDone: true },
+  saga: { uniqueKeys: true },
+  mysql: { padXids: true },
+  balancer: { panicThreshold: 0.5 },
+  caller: { retryBudget: {} },
+  checkWorkflow: { strict: true, virtualDate: true },
+};
+
 export const DEFAULTS: Readonly<Record<DefaultsVersion, Partial<Record<DefaultsSection, Values>>>> = {
   "0.5": {},
-  "0.6": {
-    client: { outageTimeoutMs: 15_000 },
-    task: {
-      onChangedPath: "hold",
-      stepErrors: "copy",
-      onAmbiguity: "refuse",
-      // `localBackoffMs` is the default `maxMs` of a retry policy.
-      steps: { attempts: "inherit", recordStart: true, localBackoffMs: 300_000 },
-      singleAttemptShutdown: "finish",
-      refundTypeRate: true,
-    },
-    cancel: { allDescendantsUnlessDone: true },
-    saga: { uniqueKeys: true },
-    mysql: { padXids: true },
-    balancer: { panicThreshold: 0.5 },
-    caller: { retryBudget: {} },
-    checkWorkflow: { strict: true, virtualDate: true },
+  "0.6": OF_0_6,
+  "0.7": {
+    ...OF_0_6,
+    // `localBackoffMs` is the default `baseMs` of a retry policy.
+    task: { ...OF_0_6.task, steps: { ...OF_0_6.task.steps, localBackoffMs: 1_000, retryWithinLimits: true } },
   },
 };
 

@@ -156,6 +156,7 @@ export const WORK: readonly Probe[] = [
   [oneOf(true, false), async ({ q }, keepSteps) => await (await q.tasks.type("t").submit(null)).retry({ keepSteps })],
   [oneOf("original", "copy"), (c, stepErrors) => task(c, () => 1, { define: { stepErrors } })],
   [oneOf("warn", "wait"), (c, onChangedPath) => task(c, () => 1, { define: { onChangedPath } })],
+  [flag, (c, retryWithinLimits) => task(c, () => 1, { define: { steps: { retryWithinLimits } } })],
   [falsy, (c, steps) => task(c, () => 1, { define: { steps } })],
   [oneOf("finish", "requeue"), (c, singleAttemptShutdown) => task(c, () => 1, { define: { singleAttemptShutdown } })],
   [falsy, (c, messages) => task(c, () => 1, { define: { messages } })],

@@ -27,15 +27,20 @@ export async function compare(release: Version, tree: Version): Promise<Comparis
   const [before, after] = [[release.history], [tree.history]];
   const differences = (): string[] => differencesOf(release.library, before, after);
   if (differences().length === 0) return { verdict: "same", differences: [] };
-  const copies = Array(REPEATS).fill(tree.history.program);
+  const copiesOf = ({ history }: Version): Program[] => Array(REPEATS).fill(history.program);
   for (const jitterMs of [...JITTERS_MS, null]) {
     if (isExcused(release.library, before)) return { verdict: "the release broke a rule", differences: [] };
     if (differences().length === 0) return { verdict: "depends on timing", differences: [] };
     if (jitterMs === null) break;
     before.push(
-      ...(await runPrograms(release.library, copies, { jitterMs, ...(release.plant && { plant: release.plant }) })),
+      ...(await runPrograms(release.library, copiesOf(release), {
+        jitterMs,
+        ...(release.plant && { plant: release.plant }),
+      })),
     );
-    after.push(...(await runPrograms(tree.library, copies, { jitterMs, ...(tree.plant && { plant: tree.plant }) })));
+    after.push(
+      ...(await runPrograms(tree.library, copiesOf(tree), { jitterMs, ...(tree.plant && { plant: tree.plant }) })),
+    );
   }
   return { verdict: "different", differences: differences() };
 }

@@ -37,6 +37,11 @@ export function deploysOf(defaults: Version, draw: (seed: number) => Program = p
   };
 }
 
+/** Names the version that the programs are compared or deployed with. Every third seed has a rate. */
+export function against(otherDefaults: Version, draw: (seed: number) => Program): typeof draw {
+  return (seed) => ({ ...draw(seed), otherDefaults, ...(seed % 3 === 0 && { hasRate: true }) });
+}
+
 /** @param program that of an even seed, whose steps already use their own methods */
 function explicit(program: Program): Program {
   const script: Script = structuredClone(program.script);

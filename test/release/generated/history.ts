@@ -136,7 +136,8 @@ export class History {
 
   /** Whether every worker has the option `defaults`, so that no fault of the released defaults is excused. */
   get hasOnlyDefaults(): boolean {
-    return this.program.defaults !== undefined && this.program.firstDeploy === undefined;
+    const { defaults, firstDeploy, otherDefaults } = this.program;
+    return defaults !== undefined && (firstDeploy === undefined || otherDefaults !== undefined);
   }
 
   /** Whether `onChangedPath` or a cleanup holds a task back, because its handler has read what the copy of an error has lost. */

@@ -1,7 +1,7 @@
 /** The command that checks generated programs. `docs/internals/generated-programs.md` describes it. */
 import { parseArgs } from "node:util";
 import { compare, shrunkDifference } from "./compare.ts";
-import { deploysOf, programsWith } from "./defaults.ts";
+import { against, deploysOf, programsWith } from "./defaults.ts";
 import type { History } from "./history.ts";
 import { type Library, loadLibrary, loadMemoryLibrary } from "./library.ts";
 import { inMemory } from "./memory-cluster.ts";
@@ -24,6 +24,7 @@ const { values: flags } = parseArgs({
     shrink: { type: "string" },
     rewinds: { type: "boolean" },
     defaults: { type: "string" },
+    against: { type: "string" },
     deploys: { type: "boolean" },
     memory: { type: "boolean" },
     brief: { type: "boolean" },
@@ -46,18 +47,26 @@ function refuse(message: string): never {
 function programs(): (seed: number) => Program {
   const { defaults, deploys, rewinds } = flags;
   const draw = rewinds ? rewoundProgramOf : programOf;
-  if (defaults === undefined) return deploys ? refuse("--deploys switches the defaults: add --defaults 0.6") : draw;
-  if (defaults !== "0.6") return refuse(`--defaults is ${JSON.stringify(defaults)}: use 0.6, or omit it`);
-  return (deploys ? deploysOf : programsWith)(defaults, draw);
+  if (defaults === undefined)
+    return deploys || flags.against ? refuse("--deploys and --against need --defaults") : draw;
+  const drawn = (deploys ? deploysOf : programsWith)(versionIn("defaults"), draw);
+  return flags.against === undefined ? drawn : against(versionIn("against"), drawn);
+}
+
+function versionIn(name: "defaults" | "against"): "0.6" | "0.7" {
+  const value = flags[name];
+  if (value === "0.6" || value === "0.7") return value;
+  return refuse(`--${name} is ${JSON.stringify(value)}: use 0.6 or 0.7, or omit it`);
 }
 
 async function load(commit: string | undefined): Promise<Library> {
   return flags.memory ? inMemory(await loadMemoryLibrary(commit)) : await loadLibrary(commit);
 }
 
-async function* historiesOn(version: Library): AsyncGenerator<[number, History]> {
-  if (flags.plan === undefined) yield* runSeeds(version, start, count, programs());
-  else yield* (await runPrograms(version, [JSON.parse(flags.plan)])).entries();
+async function* historiesOn(version: Library, changes: Partial<Program> = {}): AsyncGenerator<[number, History]> {
+  const draw = programs();
+  if (flags.plan === undefined) yield* runSeeds(version, start, count, (seed) => ({ ...draw(seed), ...changes }));
+  else yield* (await runPrograms(version, [{ ...JSON.parse(flags.plan), ...changes }])).entries();
 }
 
 function print(title: string, history: History): void {
@@ -68,8 +77,9 @@ function print(title: string, history: History): void {
 // The histories have the warnings.
 process.removeAllListeners("warning");
 const library = await load(flags.on);
-const release = flags.compare === undefined ? null : await load(flags.compare);
-const released = release && historiesOn(release);
+const baseline = flags.against === undefined || flags.deploys ? undefined : { defaults: versionIn("against") };
+const release = flags.compare === undefined ? baseline && library : await load(flags.compare);
+const released = release && historiesOn(release, baseline);
 const seedsByRow = new Map<string, number[]>();
 /** The shortest history for each kind of finding that is to be shrunk. */
 const examples = new Map<string, [number, History]>();
@@ -92,9 +102,10 @@ for await (const [seed, history] of historiesOn(library)) {
   } else if (count === 1) print(`seed ${seed}`, history);
   if (release && released) {
     const [, before] = (await released.next()).value;
-    const { verdict } = await compare({ library: release, history: before }, { library, history });
+    const { verdict, differences } = await compare({ library: release, history: before }, { library, history });
     rows.add(`compared: ${verdict}`);
-    if (verdict === "different" && !flags.brief) {
+    if (verdict === "different" && baseline) console.log(`seed ${seed}: ${differences.join("; ")}`);
+    else if (verdict === "different" && !flags.brief) {
       const smallest = await shrunkDifference(release, { library, history });
       print(`seed ${seed}, shrunk; ${smallest.differences.join("; ")}`, smallest.history);
     }

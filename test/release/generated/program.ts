@@ -37,7 +37,11 @@ export interface Program {
   readonly schema?: keyof typeof SCHEMAS;
   readonly waitsOnChangedPath?: boolean;
   /** The option of the workers' clients. The operator's client has none. */
-  readonly defaults?: "0.6";
+  readonly defaults?: "0.6" | "0.7";
+  /** What a worker has while `defaults` is turned off. */
+  readonly otherDefaults?: "0.6" | "0.7";
+  /** Gives the type a rate that it never reaches. With `steps.retryWithinLimits`, every backoff then suspends its task. */
+  readonly hasRate?: boolean;
   /** Whether the second worker turns `defaults` on or off. Each later worker reverses that. */
   readonly firstDeploy?: "on" | "off";
   /** Whether each call has its own name, and each retry has `from` or `keepSteps`. It must get no refusal. */

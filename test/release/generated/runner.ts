@@ -123,10 +123,11 @@ class ProgramRun {
 
   async #startWorker(): Promise<void> {
     const { cluster, library, plant } = this.#shared;
-    const { attempts = 1, schema, waitsOnChangedPath, defaults, firstDeploy } = this.#program;
+    const { attempts = 1, schema, waitsOnChangedPath, firstDeploy, hasRate } = this.#program;
     const isOn = firstDeploy === undefined || this.#workers.length % 2 === +(firstDeploy === "on");
+    const defaults = isOn ? this.#program.defaults : this.#program.otherDefaults;
     const logger = loggerFor(this.#history);
-    const q = await cluster.connect({ sessionTtlMs: SESSION_TTL_MS, logger, ...(defaults && isOn && { defaults }) });
+    const q = await cluster.connect({ sessionTtlMs: SESSION_TTL_MS, logger, ...(defaults && { defaults }) });
     // In the test cluster of 0.5 and earlier, the clock of a late client is behind, which would move its timeouts.
     q.store.clock.wallClock = () => this.#shared.client.store.clock.wallClock();
     const errors = defineErrors(library.NonRetryableError);
@@ -149,6 +150,7 @@ class ProgramRun {
       attempts,
       retry: () => 20,
       errors: errors.declared,
+      ...(hasRate && { perType: { rate: { limit: 100_000, windowMs: 60_000 } } }),
       ...(schema && { schema: { "~standard": { version: 1, vendor: "generated", validate } } }),
       ...(waitsOnChangedPath && { onChangedPath: "wait" }),
     });

@@ -13,6 +13,7 @@ const REQUIRED = new Set([
   "count",
   "atCall",
   "defaults",
+  "otherDefaults",
   "isExplicit",
 ]);
 

@@ -42,7 +42,10 @@ export interface CallerOptions extends BalancerOptions {
   readonly filter?: Pick<InstanceFilter, "tags" | "zone">;
   /** Maximum attempts per call. Default 3. */
   readonly attempts?: number;
-  /** Limits the retries of calls that may have reached an instance. `{}` allows about 20% of the calls. Default: no limit. */
+  /**
+   * Limits the retries of calls that may have reached an instance. `{}` allows about 20% of the calls. Default: no limit.
+   * From `defaults: "0.6"` on, the default is `{}`.
+   */
   readonly retryBudget?: RetryBudgetOptions;
   /** Timeout for calls without their own, covering all attempts and the wait for an instance. Default 10,000 ms. */
   readonly timeoutMs?: number;

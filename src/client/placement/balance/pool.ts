@@ -22,6 +22,7 @@ export interface PoolOptions {
   /**
    * While less than this fraction of the instances is healthy, ejections and `zone` are ignored, so that the load is
    * spread over all. An instance is unhealthy if it is ejected or its last `outliers.failures` calls failed. Default 0.
+   * From `defaults: "0.6"` on, the default is `0.5` for a client's service calls.
    */
   readonly panicThreshold?: number;
   /** Ramps up traffic to new instances gradually. Default: disabled. */

@@ -63,6 +63,7 @@ export interface SagaOptions {
   /**
    * Adds the saga's start time to `context.key` and `context.branch`, so that a saga that reuses the ID of an expired
    * one shares no idempotency key with it. Sagas that have begun keep their keys. Default: false.
+   * From `defaults: "0.6"` on, the default is `true`.
    */
   readonly uniqueKeys?: boolean;
   /** Maximum number of sagas that this process runs concurrently; default 100. */

@@ -55,6 +55,7 @@ export class Consumer<T> implements AsyncDisposable {
   readonly #window: PrefetchWindow;
   readonly #deliverer: Deliverer<T>;
   readonly #fetcher: Fetcher;
+  readonly #pause: PauseState;
   /** The promise of the running fetch loop. Null until the application first asks for a message. */
   #running: Promise<void> | null = null;
   #afterStop: (() => Promise<void>) | undefined;
@@ -74,6 +75,7 @@ export class Consumer<T> implements AsyncDisposable {
     const { store } = queue.sessions;
     const { clock } = store;
     const pause = new PauseState(store, queue.layout.paused);
+    this.#pause = pause;
     const partitions = new Partitions(
       new FleetView(store, queue.layout),
       new Emptiness(store),
@@ -208,6 +210,11 @@ export class Consumer<T> implements AsyncDisposable {
   /** @internal */
   claimControl(): ClaimControl {
     return this.#fetcher;
+  }
+
+  /** @internal Whether the queue is paused, as far as this consumer has seen. */
+  get isQueuePaused(): boolean {
+    return this.#pause.isQueuePaused;
   }
 
   /** @internal Whether the consumer is registered as paused, and holds nothing. */

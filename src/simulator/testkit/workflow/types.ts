@@ -30,9 +30,13 @@ export interface WorkflowCheckOptions<In, Out> {
   /**
    * Also rejects if a new process changes a step's result or omits a side effect, even one as harmless as
    * `{ cached: true }`. Default: only if a value becomes `undefined`, `null` or `NaN`.
+   * From `defaults: "0.6"` on, the default is `true`.
    */
   readonly strict?: boolean;
-  /** Replaces the global `Date` during each run, so that handlers, steps and `drive` read virtual time. Default: false. */
+  /**
+   * Replaces the global `Date` during each run, so that handlers, steps and `drive` read virtual time. Default: false.
+   * From `defaults: "0.6"` on, the default is `true`.
+   */
   readonly virtualDate?: boolean;
 }
 

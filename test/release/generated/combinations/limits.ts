@@ -16,6 +16,8 @@ interface Start {
   readonly key: string | null;
   readonly at: number;
   readonly steps: Set<RunningStep>;
+  /** The keys of the steps whose functions this run has called. */
+  readonly attempted: Set<string>;
   /** Whether a step has failed with `localBackoffMs`. The run then uses the worker's capacity only for its steps. */
   mayBeParked?: boolean;
 }
@@ -41,7 +43,15 @@ export class Limits {
   start(worker: Slots, task: Pick<RunningTask, "id" | "signal" | "info" | "attempt">, family: Family): () => void {
     const trial = this.#trial;
     const mayBeParked = Boolean(this.#failedSteps.get(task.id)?.size);
-    const start = { mayBeParked, task, worker, key: task.info().key, at: trial.now, steps: new Set<RunningStep>() };
+    const start = {
+      mayBeParked,
+      task,
+      worker,
+      key: task.info().key,
+      at: trial.now,
+      steps: new Set<RunningStep>(),
+      attempted: new Set<string>(),
+    };
     const keyName = `${worker.type}/${start.key}`;
     this.#releaseLost();
     this.#running.add(start);
@@ -77,7 +87,11 @@ export class Limits {
   async inStep(task: RunningTask, step: RunningStep, run: (step: RunningStep) => unknown): Promise<unknown> {
     this.#releaseLost();
     const start = [...this.#running].find((each) => each.task === task);
-    if (!start || !stepDefaultsOf(this.#trial.settings).localBackoffMs) return await run(step);
+    if (!start) return await run(step);
+    if (stepDefaultsOf(this.#trial.settings).retryWithinLimits && start.attempted.has(step.key))
+      this.#checkRetry(start);
+    start.attempted.add(step.key);
+    if (!this.#mayPark(start)) return await run(step);
     const failed = this.#failedSteps.get(task.id) ?? new Set();
     this.#failedSteps.set(task.id, failed);
     failed.delete(step.key);
@@ -98,6 +112,23 @@ export class Limits {
       step.signal.removeEventListener("abort", onFailure);
       start.steps.delete(step);
     }
+  }
+
+  /** With `retryWithinLimits`, a run under a limit of its type or process counts in full until it ends. */
+  #mayPark({ worker }: Start): boolean {
+    const { settings } = this.#trial;
+    const { localBackoffMs = 0, retryWithinLimits } = stepDefaultsOf(settings);
+    return localBackoffMs > 0 && !(retryWithinLimits && (settings.type.perType ?? worker.sharedLimit));
+  }
+
+  /** A rate counts the starts of runs, so a step's second attempt in one run would escape it. */
+  #checkRetry({ task, worker, key }: Start): void {
+    const { perType, perKey } = this.#trial.settings.type;
+    const keyName = `${worker.type}/${key}`;
+    if (this.paused.has(worker.type) || this.paused.has(keyName))
+      this.#trial.report("limits: a paused task retried a step", task.id);
+    if (perType?.rate ?? (key !== null && (this.overridden.get(keyName) ?? perKey)?.rate))
+      this.#trial.report("limits: a step's retry escaped a rate", task.id);
   }
 
   /** Stops counting the handlers that have lost their tasks. */

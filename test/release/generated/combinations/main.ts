@@ -11,6 +11,7 @@ const { values: flags } = parseArgs({
     seed: { type: "string", default: "0" },
     seeds: { type: "string", default: "1" },
     only: { type: "string" },
+    defaults: { type: "string" },
     on: { type: "string" },
     shrink: { type: "boolean" },
     trace: { type: "boolean" },
@@ -40,7 +41,8 @@ async function shrunk(trial: Trial): Promise<Trial> {
 
 const reached: Set<string>[] = [];
 for (let seed = start; seed < start + count; seed++) {
-  let trial = await runPlan(library, only ? { seed, dimensions: only } : planOf(seed, available));
+  const plan = only ? { seed, dimensions: only } : planOf(seed, available);
+  let trial = await runPlan(library, { ...plan, defaults: flags.defaults });
   reached.push(trial.reached);
   if (flags.shrink && trial.findings.length > 0) {
     trial = await shrunk(trial);

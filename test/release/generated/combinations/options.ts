@@ -51,6 +51,9 @@ export const OPTIONS: Record<string, (random: SeededRandom, library: MemoryLibra
     "TaskStepDefaults.localBackoffMs": (random) => ({
       type: { steps: { localBackoffMs: pick(random, [0, 2_000, 60_000]) } },
     }),
+    "TaskStepDefaults.retryWithinLimits": (random) => ({
+      type: { steps: { retryWithinLimits: random.bernoulli(0.7) } },
+    }),
     "ValidatedTaskOptions.schema": () => ({ type: { schema: ANY_VALUE } }),
     "TaskOptions.messages": () => ({ type: { messages: { note: ANY_VALUE, "note?": ANY_VALUE } } }),
     "TaskOptions.attempts": (random) => ({ type: { attempts: pick(random, [1, 2, 3]) } }),
@@ -127,6 +130,7 @@ function lengthFor({ dimensions }: Plan, random: SeededRandom): number {
 export function settingsOf(plan: Plan, library: MemoryLibrary): Settings {
   const settings = { client: {}, type: {}, worker: {}, batch: {} };
   for (const [name, draw] of drawnFrom(plan, OPTIONS)) merge(settings, draw(randomFor(plan.seed, name), library, plan));
+  if (plan.defaults !== undefined) merge(settings, { type: { defaults: plan.defaults } });
   return settings;
 }
 

@@ -63,6 +63,7 @@ export interface MariadbDatabaseOptions extends DatabaseOptions {
    * Uses XIDs that survive a crash of MySQL even if other applications run XA transactions on the server. Default
    * false; no effect on MariaDB. Set it only when every process that has this participant runs Quorate 0.4 or later:
    * earlier versions cannot see these branches, and would take them for committed.
+   * From `defaults: "0.6"` on, the default is `true`.
    */
   readonly padXids?: boolean | undefined;
 }

@@ -27,6 +27,10 @@ export class PauseState {
     return this.#isPaused || this.isLocal || this.isBackingOff;
   }
 
+  get isQueuePaused(): boolean {
+    return this.#isPaused;
+  }
+
   /** Records what a read or watch of the pause key showed. */
   observe(isPaused: boolean): void {
     this.#isPaused = isPaused;

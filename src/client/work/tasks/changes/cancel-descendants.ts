@@ -24,7 +24,10 @@ export interface TaskCancelOptions extends CallOptions {
    * deadline, at any depth. Repeat the call if it fails. Default: false.
    */
   readonly allDescendants?: boolean;
-  /** The same, but a call that comes after the task has succeeded cancels nothing. `allDescendants` overrides it. Default: false. */
+  /**
+   * The same, but a call that comes after the task has succeeded cancels nothing. `allDescendants` overrides it. Default: false.
+   * From `defaults: "0.6"` on, the default is `true`.
+   */
   readonly allDescendantsUnlessDone?: boolean;
 }
 

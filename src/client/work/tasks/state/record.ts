@@ -31,6 +31,8 @@ export function needsInbox({ kind }: Pick<TaskWait, "kind">): boolean {
 }
 
 export interface Suspension {
+  /** Whether the task keeps its `perKey` slot, as it does for its own retries. It is not stored. */
+  readonly isRetry?: boolean;
   /** When the first wait is due, or `NEVER`. */
   readonly dueMs: number;
   readonly waits: readonly TaskWait[];

@@ -20,12 +20,16 @@ const SHORT_BACKOFF_MS = 1_000;
 const MAX_RESERVATION_MS = 60_000;
 /** How long a sleep that a kept message had preceded waits for repeated steps. It may be their only time limit. */
 const MAX_REPEAT_MS = 60_000;
+/** How often a deferred retry checks whether its pause has ended, and when it is reported. */
+const DEFERRED_CHECK_MS = 1_000;
+const OVERDUE_MS = 60_000;
 
 /**
- * A backoff that must not keep the slot of a limiter around its step. A `local` one prevents a suspension. A `refused`
- * step needs another worker, so its task is suspended, but the handler's calls reject.
+ * A `local` backoff prevents a suspension, so that a limiter around its step gets its slot back. A `refused` step needs
+ * another worker, so its task is suspended, but the handler's calls reject. A `suspending` one is worth a suspension
+ * however short it is.
  */
-export type Backoff = "local" | "refused";
+export type Backoff = "local" | "refused" | "suspending";
 
 export interface Wait extends OpenWait {
   readonly backoff?: Backoff | undefined;
@@ -43,6 +47,9 @@ export interface SchedulerParts {
   readonly timeoutMs: number;
   /** See `StepRunner`. */
   readonly isFinishing: () => boolean;
+  /** Whether no `Backoff` may end in this run, so that the task's next start applies its rates and pauses. */
+  readonly defersRetries: () => boolean;
+  readonly onOverdueRetry: (step: Step) => void;
   /** How long the handler must have been idle before it is suspended, in ms. */
   readonly suspensionDelayMs: () => number;
   /** Returns a write that must precede a suspension, if there is one. */
@@ -89,6 +96,8 @@ export class Scheduler {
   #isScheduled = false;
   #isStopped = false;
   #isBackingOff = false;
+  /** See `SchedulerParts`, as of the last check of the waits. */
+  #defersRetries = false;
   /** Whether a wait may be able to end that could not at the last check. */
   #hasChanged = false;
   #nextDueAt = NEVER;
@@ -183,6 +192,10 @@ export class Scheduler {
       this.#pauses.add(end);
       this.addWait({ step, call, end, backoff });
     });
+  }
+
+  isDue({ dueAt = NEVER }: Step): boolean {
+    return dueAt <= this.#now;
   }
 
   endPauses(): void {
@@ -352,7 +365,10 @@ export class Scheduler {
     const waits = [...this.#waits].filter(
       (wait) => !isHeld(wait) || wait.step.kind === "sleep" || wait.step.kind === "receive",
     );
-    const staysLocal = waits.some(({ backoff }) => backoff === "local");
+    // A suspension would lose the reservations.
+    this.#defersRetries =
+      waits.length > 0 && this.maySuspend && this.#reserved.size === 0 && this.#parts.defersRetries();
+    const staysLocal = !this.#defersRetries && waits.some(({ backoff }) => backoff === "local");
     if (!staysLocal) this.#setBackingOff(false);
     if (waits.length === 0) return;
     const { log } = this.#parts;
@@ -366,7 +382,7 @@ export class Scheduler {
       return;
     }
     const endings = endingsOf(
-      waits.filter(({ step }) => step.kind !== "sleep" || this.#dueAtOf(step) <= now),
+      waits.filter((wait) => (wait.step.kind === "sleep" ? this.#dueAtOf(wait.step) <= now : !this.#isDeferred(wait))),
       log,
       this.#messageIndex,
       { now, readAt: this.#readAt, isIdle },
@@ -400,6 +416,10 @@ export class Scheduler {
     return afterMessage === undefined || this.#isIdle ? dueAt : Math.max(dueAt, this.#startedAt + MAX_REPEAT_MS);
   }
 
+  #isDeferred({ backoff }: Wait): boolean {
+    return this.#defersRetries && backoff !== undefined;
+  }
+
   #isLive({ step: { kind }, call }: Wait): boolean {
     const { promise } = call;
     if (kind === "step" || this.#reserved.has(call)) return !promise.hasLost;
@@ -409,7 +429,9 @@ export class Scheduler {
   #isWorthSuspending(waits: readonly Wait[], now: number): boolean {
     if (this.#reserved.size > 0) return false;
     const shortMs = Math.min(SHORT_BACKOFF_MS, this.#parts.timeoutMs / 2);
-    if (waits.some(({ step: { kind, dueAt = NEVER } }) => kind === "step" && dueAt - now <= shortMs)) return false;
+    const isShort = ({ step: { kind, dueAt = NEVER }, backoff }: Wait): boolean =>
+      kind === "step" && backoff !== "suspending" && dueAt - now <= shortMs;
+    if (waits.some((wait) => isShort(wait) && !this.#isDeferred(wait))) return false;
     return this.#parts.isFinishing() || waits.some(({ call }) => call.promise.isAwaited);
   }
 
@@ -432,9 +454,14 @@ export class Scheduler {
   /** Sets the timer for the next due wait, or for `withinMs` if that is sooner. */
   #checkAgain(waits: readonly Wait[], withinMs: number): void {
     const now = this.#now;
-    for (const { step } of waits) {
+    for (const wait of waits) {
+      const { step } = wait;
+      let dueAt = this.#dueAtOf(step);
+      if (this.#isDeferred(wait) && dueAt <= now) {
+        if (now - dueAt >= OVERDUE_MS) this.#parts.onOverdueRetry(step);
+        dueAt = now + DEFERRED_CHECK_MS;
+      }
       // A receive that was due before the last read is overtaken, and has a message that it cannot take yet.
-      const dueAt = this.#dueAtOf(step);
       if (!needsInbox(step) || dueAt > this.#readAt) this.#nextDueAt = Math.min(this.#nextDueAt, dueAt);
     }
     if (this.#nextDueAt === NEVER && withinMs === Number.POSITIVE_INFINITY) return;

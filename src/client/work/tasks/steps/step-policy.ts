@@ -70,6 +70,17 @@ export function reportInheritedRetry(
   warn(typeContext, "many failures", name, problem);
 }
 
+export function warnDeferredRetry({ type, store }: TaskTypeContext, taskId: string, name: string): void {
+  const message =
+    `task ${JSON.stringify(type)}: the next attempt of the step ${JSON.stringify(name)} in the task ${JSON.stringify(taskId)} ` +
+    "is overdue. Under a rate or a pause it needs a new run, which waits for the handler's other work. If that work " +
+    "waits for this step, or takes too long, move it into a child task, or set steps.retryWithinLimits to false";
+  logOf(store.clock).warnOnce(message, "QUORATE_NO_PROGRESS", `deferred retry in task ${type}`, {
+    taskType: type,
+    taskId,
+  });
+}
+
 function warn({ type, store }: TaskTypeContext, topic: string, name: string, problem: string): void {
   const message = `task ${JSON.stringify(type)}: the step ${JSON.stringify(name)} ${problem}`;
   logOf(store.clock).warnOnce(message, "QUORATE_STEP_ERROR", `${topic} in task ${type}`, { taskType: type });

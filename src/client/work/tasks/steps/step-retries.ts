@@ -8,7 +8,7 @@ import { isNonRetryable } from "../state/errors.ts";
 import type { Step } from "../state/step-format.ts";
 import { toTaskError } from "../state/task-error.ts";
 import { reportFailure } from "./failure-report.ts";
-import type { Call } from "./run-parts.ts";
+import type { Call, StepRunnerParts } from "./run-parts.ts";
 import type { Backoff } from "./scheduler.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { isWorthRetrying, type ResolvedStepOptions, reportInheritedRetry } from "./step-policy.ts";
@@ -32,6 +32,14 @@ export const STEP: Spec<TaskStepOptions> = {
   [STRICT]: true,
 };
 
+function backoffOf({ policy, retryLimits }: StepRunnerParts, delayMs: number, isRefused = false): Backoff | undefined {
+  const { localBackoffMs = 0 } = policy.steps;
+  const isLocal = localBackoffMs > 0 && delayMs <= localBackoffMs && !isRefused;
+  if (retryLimits !== undefined) return isLocal && !retryLimits.blocksOthers ? "local" : "suspending";
+  if (isLocal) return "local";
+  return isRefused && localBackoffMs > 0 ? "refused" : undefined;
+}
+
 export async function runAttempts(
   runner: StepRunner,
   started: Step,
@@ -41,13 +49,10 @@ export async function runAttempts(
   const { scheduler, results, functions, parts } = runner;
   const { clock, random } = parts.typeContext.store;
   const { retry, attempts } = given;
-  const { localBackoffMs = 0 } = parts.policy.steps;
-  const backoffOf = (delayMs: number, isRefused = false): Backoff | undefined => {
-    if (localBackoffMs === 0) return undefined;
-    if (isRefused) return "refused";
-    return delayMs <= localBackoffMs ? "local" : undefined;
-  };
-  let backoff = started.dueAt === undefined ? undefined : backoffOf(started.dueAt - clock.wallClock());
+  // The start of this run has passed the limits for the attempts that are due.
+  const isAdmitted = parts.retryLimits !== undefined && scheduler.isDue(started);
+  let backoff =
+    started.dueAt === undefined || isAdmitted ? undefined : backoffOf(parts, started.dueAt - clock.wallClock());
   runner.hasBackedOff ||= started.dueAt !== undefined;
   const recordsStart = given.recordStart === true && started.failures === undefined;
   if (recordsStart) await results.recordStart(started);
@@ -104,7 +109,7 @@ export async function runAttempts(
             runner.host.onRefusal({ ...refusal, minDelayMs: MIN_REFUSED_MS }),
           );
     dueAt = clock.wallClock() + delayMs;
-    backoff = backoffOf(delayMs, refusal !== undefined);
+    backoff = backoffOf(parts, delayMs, refusal !== undefined);
     if (given.inheritsAttempts === true) reportInheritedRetry(parts.typeContext, step.name, failures, thrown);
     const { name, message } = toTaskError(thrown);
     const error = parts.typeContext.codec.cipher.storeError({

@@ -26,6 +26,7 @@ import { Replay } from "./replay.ts";
 import type { Actions, Call, StepHost, StepRunnerParts } from "./run-parts.ts";
 import { Scheduler } from "./scheduler.ts";
 import { StepFunctions } from "./step-functions.ts";
+import { warnDeferredRetry } from "./step-policy.ts";
 import { type Finish, StepResults } from "./step-results.ts";
 import {
   warnNestedCall,
@@ -96,6 +97,8 @@ export class StepRunner {
       resumedAt,
       timeoutMs: host.timeoutMs,
       isFinishing: () => this.isFinishing,
+      defersRetries: () => this.#mayLeave && parts.retryLimits?.needsNewRun() === true,
+      onOverdueRetry: ({ name }) => warnDeferredRetry(typeContext, parts.delivery.value.id, name),
       suspensionDelayMs: () => delaySuspension(this, this.#calls),
       prepareSuspension: () =>
         this.#state === "running" || this.isFinishing ? this.results.prepareSuspension(this.replay.lastResult) : null,
@@ -502,7 +505,9 @@ export class StepRunner {
     this.replay.moveOn();
     this.#retried?.onRunEnd();
     this.tracer?.recordSuspension(waits);
-    this.host.suspend(suspensionFor(waits));
+    const isRetry =
+      this.parts.retryLimits !== undefined && waits.some(({ kind, failures = 0 }) => kind === "step" && failures > 0);
+    this.host.suspend({ ...suspensionFor(waits), isRetry });
   }
 
   /** Ends the attempt, because a step cannot be stored or decoded, or exceeds a limit. The handler must not be able to catch that. */

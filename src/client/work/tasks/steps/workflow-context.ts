@@ -14,10 +14,12 @@ import type { InfoMethods } from "./task-info.ts";
 export interface TaskStepOptions {
   /**
    * How often the function may throw or time out. The last error is stored, so the task's `attempts` do not repeat the
-   * step. A crash counts only toward the task's `attempts`. Default: no retries of its own, or 5 if `retry` is set.
+   * step. A crash counts only toward the task's `attempts`. Default: the type's `steps.attempts`. Without that, the step
+   * has no retries of its own, or 5 attempts if `retry` is set.
+   * From `defaults: "0.6"` on, the default is `"inherit"`: **the step is retried**, with its task's `attempts` and `retry`.
    */
   readonly attempts?: number;
-  /** The backoff between the step's attempts. A delay of more than a second occupies no worker. */
+  /** The backoff between the step's attempts. The type's `steps.localBackoffMs` and `steps.retryWithinLimits` decide where it waits. */
   readonly retry?: HandlerRetry;
   /** Gets what the function has thrown. If it returns false, that error is final, like a `NonRetryableError`. */
   retryIf?(this: void, error: unknown): boolean;
@@ -26,6 +28,7 @@ export interface TaskStepOptions {
   /**
    * Stores the step's start before its function runs, so that `patched` knows of the step even after a crash in it. It
    * costs one more write. Default: false.
+   * From `defaults: "0.6"` on, the default is `true`.
    */
   readonly recordStart?: boolean;
   /**
@@ -40,7 +43,7 @@ export interface TaskStepOptions {
  * @deprecated Use `RunningStep`. This type stays, but gains no members.
  */
 export interface TaskStepAttempt extends TaskStepContext {
-  /** Starts at 1, and grows with each retry that the step's own options cause. */
+  /** Starts at 1, and grows with each retry of the step itself. */
   readonly attempt: number;
 }
 

@@ -127,7 +127,10 @@ export interface TaskOptions {
   readonly retry?: HandlerRetry;
   /** What a shutdown does to a running attempt. By default, that depends on whether the handler has used its signal, checkpoints or steps. */
   readonly onShutdown?: ShutdownPolicy;
-  /** The `onShutdown` of a task with `attempts: 1`, if neither its type nor its worker sets that option. */
+  /**
+   * The `onShutdown` of a task with `attempts: 1`, if neither its type nor its worker sets that option.
+   * From `defaults: "0.6"` on, the default is `"finish"`.
+   */
   readonly singleAttemptShutdown?: ShutdownPolicy;
   /** Options for all steps of the type, such as their retries and their timeout. */
   readonly steps?: TaskStepDefaults;
@@ -149,11 +152,19 @@ export interface TaskOptions {
    * - `"wait"`: it starts no new step, commits nothing and uses no attempt. The task waits for a handler that follows
    *   its steps.
    * - `"hold"`: like `"wait"`, but a handler that paces its calls with a timer or limiter first gets time to reach them.
+   *
+   * From `defaults: "0.6"` on, the default is `"hold"`.
    */
   readonly onChangedPath?: "warn" | "wait" | "hold";
-  /** What a failed step throws in its first run: the `"original"` (default), or the `"copy"` that every replay gets. */
+  /**
+   * What a failed step throws in its first run: the `"original"` (default), or the `"copy"` that every replay gets.
+   * From `defaults: "0.6"` on, the default is `"copy"`.
+   */
   readonly stepErrors?: "original" | "copy";
-  /** Whether a retry or an output whose meaning is uncertain follows a `"guess"` (default), or is refused. */
+  /**
+   * Whether a retry or an output whose meaning is uncertain follows a `"guess"` (default), or is refused.
+   * From `defaults: "0.6"` on, the default is `"refuse"`.
+   */
   readonly onAmbiguity?: "guess" | "refuse";
   /** Timeout for an attempt's first heartbeat, checkpoint or progress report, in ms; default: `heartbeatMs`. */
   readonly startMs?: number;
@@ -166,7 +177,10 @@ export interface TaskOptions {
    * need it. Workers then do not prefetch, and ignore `affinity` and `eagerStart`.
    */
   readonly perType?: TypeLimits;
-  /** Whether a run that `unavailable()` ends is taken out of `perType.rate`, as it is out of its key's rate; default false. */
+  /**
+   * Whether a run that `unavailable()` ends is taken out of `perType.rate`, as it is out of its key's rate; default false.
+   * From `defaults: "0.6"` on, the default is `true`.
+   */
   readonly refundTypeRate?: boolean;
   /**
    * How long the outcome of a finished task is retained, in ms; default one day. A task that this client cancels is

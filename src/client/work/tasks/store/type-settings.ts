@@ -55,6 +55,7 @@ export const DEFAULT_SETTINGS: Settings = {
   "steps.timeoutMs": null,
   "steps.recordStart": false,
   "steps.localBackoffMs": 0,
+  "steps.retryWithinLimits": false,
   onChangedPath: "warn",
   stepErrors: "original",
   onAmbiguity: "guess",

@@ -28,6 +28,8 @@ import { Pacing } from "./pacing.ts";
 export const PATH_RECHECK_MS = 15_000;
 /** How long new steps are held while the handler may be awaiting a timer or limiter before its next stored step. */
 const MAX_PACE_MS = 30_000;
+const LIMITER_ADVICE =
+  ". A limiter around a step loses its slot in a backoff: acquire it inside the step's function, and restart the process";
 
 interface Run {
   readonly parts: StepRunnerParts;
@@ -233,9 +235,14 @@ export class PathGuard {
 
   get #advice(): string {
     if (this.#lostRead === null) {
+      const { retryLimits, log } = this.#parts;
+      const mayLackSlot =
+        retryLimits !== undefined &&
+        log.loaded.some(({ failures = 0, kind, dueAt }) => failures > 0 || (kind === "step" && dueAt !== undefined));
       return (
         "Deploy the handler that it ran with, or guard the change with task.patched(); " +
-        "keep the time, random numbers and asynchronous work in steps"
+        "keep the time, random numbers and asynchronous work in steps" +
+        (mayLackSlot ? LIMITER_ADVICE : "")
       );
     }
     const { failed, part } = this.#lostRead;

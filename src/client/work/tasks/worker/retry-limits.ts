@@ -1,0 +1,18 @@
+/** Tells a run which limits its steps' retries must obey (`steps.retryWithinLimits`). */
+import type { RetryLimits } from "../steps/run-parts.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
+
+/** Returns undefined if the type lacks the option. */
+export function retryLimitsOf(worker: TaskWorkerParts, key: string | undefined): RetryLimits | undefined {
+  const { steps, perType, sharedSlots, consumer, overrides } = worker;
+  if (steps.retryWithinLimits !== true) return undefined;
+  return {
+    blocksOthers: sharedSlots !== undefined || perType?.concurrency !== undefined,
+    needsNewRun: () => {
+      if (perType?.rate !== undefined || consumer.isQueuePaused) return true;
+      if (key === undefined) return false;
+      const { rate, pausedUntil } = overrides.limitsOf(key);
+      return rate !== undefined || pausedUntil !== undefined;
+    },
+  };
+}
