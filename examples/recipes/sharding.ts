@@ -65,9 +65,9 @@ async function exists<In, Out>(task: TaskHandle<Out, In>): Promise<boolean> {
 // Embedded members stand in for three databases or clusters. An application calls connect() for each.
 const directory = await mkdtemp(join(tmpdir(), "quorate-example-"));
 const clients = {
-  a: await start({ dataDir: join(directory, "a"), defaults: "0.6" }),
-  b: await start({ dataDir: join(directory, "b"), defaults: "0.6" }),
-  c: await start({ dataDir: join(directory, "c"), defaults: "0.6" }),
+  a: await start({ dataDir: join(directory, "a"), defaults: "0.7" }),
+  b: await start({ dataDir: join(directory, "b"), defaults: "0.7" }),
+  c: await start({ dataDir: join(directory, "c"), defaults: "0.7" }),
 };
 const tenants = Array.from({ length: 12 }, (_, n) => `tenant-${n}`);
 
