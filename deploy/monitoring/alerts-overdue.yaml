@@ -43,6 +43,17 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value }} workers of {{ $labels.quorate_task_type }} have stopped claiming tasks ({{ $labels.quorate_task_reason }}). `quorate workers` shows the reason."
+      # A step's own retries fail no task. `for` exceeds the range, so that a short burst of failures fires nothing.
+      - alert: QuorateStepFailing
+        expr: |
+          sum by (namespace, quorate_task_type, quorate_step_name) (rate(quorate_step_failures_total[5m]))
+            / sum by (namespace, quorate_task_type, quorate_step_name) (
+              rate(quorate_step_failures_total[5m]) or rate(quorate_step_successes_total[5m])
+            ) > 0.25
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "{{ $value | humanizePercentage }} of the attempts of the step {{ $labels.quorate_step_name }} in {{ $labels.quorate_task_type }} fail. The dashboard shows the latest error."
       - alert: QuorateScheduleOverdue
         expr: max by (namespace, quorate_schedule_name) (quorate_schedule_overdue_seconds) > 60
         for: 2m
