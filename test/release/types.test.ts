@@ -28,7 +28,7 @@ const LIMIT = { timeoutMs: 300_000 };
  * interface returns.
  */
 const ONE_WAY: OneWayTypes = {
-  inputs: /Options$/,
+  inputs: /Options$|^DefaultsVersion$/,
   outputs: /^(RunningMember|TransactionStats|QueueLength)$/,
   outputMembers: {
     // Instances of internal classes, which a program cannot create.
