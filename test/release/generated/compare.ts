@@ -45,6 +45,11 @@ export async function compare(release: Version, tree: Version): Promise<Comparis
   return { verdict: "different", differences: differences() };
 }
 
+/** Whether a difference shows a task that fails, fails more often or stalls only on the tree. */
+export function isWorse(difference: string): boolean {
+  return /^only the tree: (the task had failure|\S+ is failed$|warned with QUORATE_NO_PROGRESS)/.test(difference);
+}
+
 /** Returns a smaller program that differs, as it runs on the tree. It tries only one timing. */
 export async function shrunkDifference(
   release: Library,

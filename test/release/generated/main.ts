@@ -1,6 +1,6 @@
 /** The command that checks generated programs. `docs/internals/generated-programs.md` describes it. */
 import { parseArgs } from "node:util";
-import { compare, shrunkDifference } from "./compare.ts";
+import { compare, isWorse, shrunkDifference } from "./compare.ts";
 import { against, deploysOf, programsWith } from "./defaults.ts";
 import type { History } from "./history.ts";
 import { type Library, loadLibrary, loadMemoryLibrary } from "./library.ts";
@@ -103,7 +103,9 @@ for await (const [seed, history] of historiesOn(library)) {
   if (release && released) {
     const [, before] = (await released.next()).value;
     const { verdict, differences } = await compare({ library: release, history: before }, { library, history });
-    rows.add(`compared: ${verdict}`);
+    // Versions of the defaults time retries differently, which can reorder parallel branches.
+    const isHarmless = baseline && verdict === "different" && !differences.some(isWorse);
+    rows.add(`compared: ${verdict}${isHarmless ? ", but not worse" : ""}`);
     if (verdict === "different" && baseline) console.log(`seed ${seed}: ${differences.join("; ")}`);
     else if (verdict === "different" && !flags.brief) {
       const smallest = await shrunkDifference(release, { library, history });
