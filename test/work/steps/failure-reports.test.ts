@@ -52,7 +52,7 @@ for (const localBackoffMs of [0, 60_000]) {
     });
     await complete();
     assert.deepEqual(
-      events.map(({ step, attempt, willRetry }) => `${step}, ${attempt}, ${willRetry}`),
+      events.map(({ step, attempt, willRetry }) => [step, attempt, willRetry].join(", ")),
       ["mail, 1, false", "ship 17, 1, true", "ship 17, 2, true"],
     );
     assert.ok(events.every(({ error }) => error instanceof RangeError));
