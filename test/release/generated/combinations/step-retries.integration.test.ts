@@ -25,7 +25,7 @@ for (const limit of [
     const dimensions = [...COMMON, limit];
     for (const seed of [0, 1]) {
       const { findings, reached } = await runPlan(library, { seed, dimensions, defaults: "0.7" });
-      assert.deepEqual(findings, [], `--seed ${seed} --defaults 0.7 --only ${dimensions}`);
+      assert.deepEqual(findings, [], `--seed ${seed} --defaults 0.7 --only ${dimensions.join()}`);
       assert.deepEqual(
         dimensions.filter((name) => !reached.has(name)),
         [],
