@@ -343,6 +343,7 @@ export type {
   TaskReceiveOptions,
   TaskStepContext,
 } from "./client/work/tasks/steps/context.ts";
+export type { TaskStepFailed } from "./client/work/tasks/steps/failure-event.ts";
 export type { TaskInfo } from "./client/work/tasks/steps/task-info.ts";
 export type {
   ChildHandle,
@@ -393,7 +394,6 @@ export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./cli
 export type {
   TaskCompleted,
   TaskFailed,
-  TaskStepFailed,
   TaskWorkerEvents,
 } from "./client/work/tasks/worker/worker-events.ts";
 export type { TopicLoss } from "./client/work/topics/loss-reporter.ts";

@@ -66,11 +66,12 @@ test("the dashboard shows failing steps, also after a worker of 0.6 has added it
   const { page, problems } = await openPage(browser, `${url}#/overview`);
   const table = page.getByRole("table", { name: "Failing steps" });
   await table.waitFor();
-  assert.deepEqual(await table.locator("td:not(:last-child)").allTextContents(), [
-    ...["ship *", "4", `Error: ${MESSAGE}`, "order new"],
-    ...["charge", "3", "Encrypted: open the task", "pay new"],
-    ...["render", "2", "RangeError: no such page", "invoice new"],
-  ]);
+  const rows = [
+    ["ship *", "4", `Error: ${MESSAGE}`, "order new"],
+    ["charge", "3", "Encrypted: open the task", "pay new"],
+    ["render", "2", "RangeError: no such page", "invoice new"],
+  ];
+  assert.deepEqual(await table.locator("td:not(:last-child)").allTextContents(), rows.flat());
   await table.getByRole("link", { name: "order new" }).click();
   await page.getByText("ship 17").first().waitFor();
   assert.deepEqual(problems, []);

@@ -12,9 +12,9 @@ import type { ReplayOptions } from "../state/replay-options.ts";
 import type { Step, StepIdentity, StepWrites } from "../state/step-format.ts";
 import type { TaskOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import type { TaskStepFailed } from "../worker/worker-events.ts";
 import type { Completions } from "./completions.ts";
 import type { ParsedInput } from "./divergence/parsed-input.ts";
+import type { TaskStepFailed } from "./failure-event.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPolicy } from "./step-policy.ts";
 

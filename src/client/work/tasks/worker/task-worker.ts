@@ -25,6 +25,7 @@ import { type SharedLimit, sharedLimitOption } from "../../shared-limit.ts";
 import { monitorDrain } from "../../wait-causes.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
 import type { Job } from "../state/record.ts";
+import type { TaskStepFailed } from "../steps/failure-event.ts";
 import { ActivityRecorder } from "./activity-recorder.ts";
 import type { Handler } from "./attempt.ts";
 import { ClaimedTask } from "./claimed-task.ts";
@@ -36,7 +37,7 @@ import { runServices } from "./services.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
-import { type EventName, type TaskStepFailed, type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
+import { type EventName, type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** Options of a task worker. */

@@ -9,6 +9,7 @@ import { reasonOf } from "../../../context/error-message.ts";
 import { outsideHoldScope } from "../../../context/hold-scope.ts";
 import { describeNamed } from "../../../kv/names.ts";
 import { logFailure } from "../../failure-log.ts";
+import type { TaskStepFailed } from "../steps/failure-event.ts";
 import type { ActivityRecorder } from "./activity-recorder.ts";
 
 /** Emitted after a task's result is committed. */
@@ -30,21 +31,6 @@ export interface TaskFailed {
   /** The thrown value, or a `TASK_FAILED` error if nothing was thrown. */
   readonly error: unknown;
   /** False if the task is now in the `failed` state. */
-  readonly willRetry: boolean;
-}
-
-/** Emitted when the function of a step has thrown or timed out, before that is stored. A replay does not emit it again. */
-export interface TaskStepFailed {
-  readonly type: string;
-  readonly id: string;
-  /** The name of the step. */
-  readonly step: string;
-  /** The step's own attempt, as in `step.attempt`. */
-  readonly attempt: number;
-  readonly reason: string;
-  /** The thrown value itself, not a copy. */
-  readonly error: unknown;
-  /** Whether the step has another attempt of its own. If not, the handler gets the error, and the task may be retried. */
   readonly willRetry: boolean;
 }
 

@@ -11,11 +11,11 @@ import type { OverrideView } from "../limits/override-view.ts";
 import type { UsageView } from "../limits/usage-view.ts";
 import type { Job } from "../state/record.ts";
 import type { ReplayOptions } from "../state/replay-options.ts";
+import type { TaskStepFailed } from "../steps/failure-event.ts";
 import type { KeepLatest, KeyLimits, TaskOptions, TypeLimits } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Settings } from "../store/type-settings.ts";
-import type { TaskStepFailed } from "./worker-events.ts";
 
 /** The timeouts of an attempt, in ms on the worker's clock. */
 export interface AttemptLimits {
