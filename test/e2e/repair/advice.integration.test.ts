@@ -96,13 +96,17 @@ test("advice keeps every filter and client option", async () => {
   const flags = [
     ...times.map((name, at) => `--${name} 2020-01-0${at + 1}T00:00:00.000Z`),
     ..."prefix limit-key step schema cacert cert key user data-dir".split(" ").map((name) => `--${name} my-${name}`),
-    ...["--step-state done", "--limit 3", "--occurrence 2", "--kind call", "--defaults 0.6", "--write-out json"],
-    ...[
-      "--dial-timeout 9s",
-      "--command-timeout 8s",
-      "--insecure-skip-tls-verify",
-      "--endpoints localhost:1,localhost:2",
-    ],
+    "--step-state done",
+    "--limit 3",
+    "--occurrence 2",
+    "--kind call",
+    "--defaults 0.6",
+    "--write-out json",
+
+    "--dial-timeout 9s",
+    "--command-timeout 8s",
+    "--insecure-skip-tls-verify",
+    "--endpoints localhost:1,localhost:2",
   ];
   const line = advised((await task(`retry t --all --from a ${flags.join(" ")}`)).stderr).join(" ");
   for (const flag of flags) assert.ok(`${line} `.includes(` ${flag} `), flag);
@@ -129,7 +133,7 @@ test("each command of a refused retry works, for any ID", async () => {
     [0, "-it's $HOME; retry()", ["ship"]],
     [1, "a\n1 `ü`", ["charge", "ship", "note"]],
     [2, "plain", ["ship", "note"]],
-  ]) {
+  ] as const) {
     service.isDown = true;
     const handle = await failed(id);
     Object.assign(service, { isDown: false, calls: [] });
