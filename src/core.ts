@@ -343,6 +343,7 @@ export type {
   TaskReceiveOptions,
   TaskStepContext,
 } from "./client/work/tasks/steps/context.ts";
+export type { TaskStepFailed } from "./client/work/tasks/steps/failure-event.ts";
 export type { TaskInfo } from "./client/work/tasks/steps/task-info.ts";
 export type {
   ChildHandle,
@@ -390,7 +391,11 @@ export type {
   TaskInBatch,
 } from "./client/work/tasks/worker/batch-task.ts";
 export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
-export type { TaskCompleted, TaskFailed, TaskWorkerEvents } from "./client/work/tasks/worker/worker-events.ts";
+export type {
+  TaskCompleted,
+  TaskFailed,
+  TaskWorkerEvents,
+} from "./client/work/tasks/worker/worker-events.ts";
 export type { TopicLoss } from "./client/work/topics/loss-reporter.ts";
 export type { TopicFrom } from "./client/work/topics/offset.ts";
 export type { Published, PublishOptions } from "./client/work/topics/publisher.ts";

@@ -27,17 +27,27 @@ export async function compare(release: Version, tree: Version): Promise<Comparis
   const [before, after] = [[release.history], [tree.history]];
   const differences = (): string[] => differencesOf(release.library, before, after);
   if (differences().length === 0) return { verdict: "same", differences: [] };
-  const copies = Array(REPEATS).fill(tree.history.program);
+  const copiesOf = ({ history }: Version): Program[] => Array(REPEATS).fill(history.program);
   for (const jitterMs of [...JITTERS_MS, null]) {
     if (isExcused(release.library, before)) return { verdict: "the release broke a rule", differences: [] };
     if (differences().length === 0) return { verdict: "depends on timing", differences: [] };
     if (jitterMs === null) break;
     before.push(
-      ...(await runPrograms(release.library, copies, { jitterMs, ...(release.plant && { plant: release.plant }) })),
+      ...(await runPrograms(release.library, copiesOf(release), {
+        jitterMs,
+        ...(release.plant && { plant: release.plant }),
+      })),
     );
-    after.push(...(await runPrograms(tree.library, copies, { jitterMs, ...(tree.plant && { plant: tree.plant }) })));
+    after.push(
+      ...(await runPrograms(tree.library, copiesOf(tree), { jitterMs, ...(tree.plant && { plant: tree.plant }) })),
+    );
   }
   return { verdict: "different", differences: differences() };
+}
+
+/** Whether a difference shows a task that fails, fails more often or stalls only on the tree. */
+export function isWorse(difference: string): boolean {
+  return /^only the tree: (the task had failure|\S+ is failed$|warned with QUORATE_NO_PROGRESS)/.test(difference);
 }
 
 /** Returns a smaller program that differs, as it runs on the tree. It tries only one timing. */

@@ -14,6 +14,7 @@ import type { TaskOptions } from "../store/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Completions } from "./completions.ts";
 import type { ParsedInput } from "./divergence/parsed-input.ts";
+import type { TaskStepFailed } from "./failure-event.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPolicy } from "./step-policy.ts";
 
@@ -24,6 +25,14 @@ export interface RunSlot {
   /** Reports each change in whether the run only waits for a local backoff. */
   setBackingOff(isBackingOff: boolean): void;
   onOutsideSteps(): void;
+}
+
+/** The limits that `steps.retryWithinLimits` applies to the further attempts of a step. */
+export interface RetryLimits {
+  /** Whether the run occupies a slot that only its end can free. */
+  readonly blocksOthers: boolean;
+  /** Whether a rate or a pause applies now. Only the start of a run passes their checks. */
+  needsNewRun(): boolean;
 }
 
 /** What the steps need of their attempt. */
@@ -74,10 +83,13 @@ export interface StepRunnerParts {
   readonly policy: StepPolicy;
   /** Set if the type has `steps.localBackoffMs`. */
   readonly slot: RunSlot | undefined;
+  readonly retryLimits?: RetryLimits | undefined;
   readonly errorClasses: ErrorClasses;
   /** For tasks that begin on this worker. `StepRunner.options` has those of a task. */
   readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
+  readonly onStepFailed?: ((event: TaskStepFailed) => void) | undefined;
+  readonly onStepDone?: ((name: string) => void) | undefined;
   /** Aborts the attempt and ends its claim, without moving the task. Never rejects. */
   onStoreError(reason: QuorateError): Promise<void>;
 }

@@ -35,6 +35,8 @@ export class StepFunctions {
   readonly effects: StepEffects;
   /** The functions that have timed out and not ended. */
   readonly timedOut: Map<StepScope, Step> = new Map();
+  /** The `timeoutMs` of each running step that has one. */
+  readonly timeouts: Map<Step, number> = new Map();
   longestMs = 0;
   readonly #parts: StepRunnerParts;
   readonly #host: StepHost;
@@ -146,12 +148,14 @@ export class StepFunctions {
       this.effects.end(scope, stored);
       if (committed === null) return notCommitted === null ? outcome : { thrown: await notCommitted() };
       if (scope.state === "failed") scope.state = "done";
+      this.#parts.onStepDone?.(step.name);
       return { fields: { state: "done", value: committed.value, ...stored }, consumed: [committed.path] };
     }
     const { value } = outcome;
     const stored = this.effects.of(scope);
     this.effects.end(scope, stored);
     this.#results.reserve(step.name, { value, ...stored });
+    this.#parts.onStepDone?.(step.name);
     return { fields: { state: "done", value, ...stored }, consumed: [] };
   }
 
@@ -189,6 +193,7 @@ export class StepFunctions {
       controller.abort(error);
     };
     const timer = hasTimeout ? this.#parts.typeContext.store.clock.after(timeoutMs, onTimeout) : null;
+    if (hasTimeout) this.timeouts.set(step, timeoutMs);
     this.#controllers.add(controller);
     const onEnded = (): void => {
       this.timedOut.delete(scope);
@@ -197,6 +202,7 @@ export class StepFunctions {
     void new Promise((settle) => settle(call())).then(resolve, reject).then(onEnded);
     return promise.finally(() => {
       timer?.cancel();
+      this.timeouts.delete(step);
       this.#controllers.delete(controller);
     });
   }

@@ -11,6 +11,7 @@ import type { OverrideView } from "../limits/override-view.ts";
 import type { UsageView } from "../limits/usage-view.ts";
 import type { Job } from "../state/record.ts";
 import type { ReplayOptions } from "../state/replay-options.ts";
+import type { TaskStepFailed } from "../steps/failure-event.ts";
 import type { KeepLatest, KeyLimits, TaskOptions, TypeLimits } from "../store/options.ts";
 import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
@@ -54,6 +55,9 @@ export interface TaskWorkerParts {
   readonly replayOptions: ReplayOptions;
   readonly onChangedPath: NonNullable<TaskOptions["onChangedPath"]>;
   readonly schema: StandardSchema | undefined;
+  /** The `TaskWorker` adds these two. */
+  readonly onStepFailed?: (event: TaskStepFailed) => void;
+  readonly onStepDone?: (name: string) => void;
   /** Validates an input, and returns its stored form. */
   readonly storeInput: (input: unknown, call: string) => Promise<unknown>;
 }
