@@ -2,7 +2,7 @@
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
-import { type Advice, AS_CODE, messageIn, withAdvice, wordingOf } from "../state/advice.ts";
+import { type Advice, AS_CODE, messageIn, withAdvice } from "../state/advice.ts";
 import type { TaskReference } from "../state/record.ts";
 import {
   type ChildOutcome,
@@ -14,6 +14,7 @@ import {
 } from "../state/step-format.ts";
 import { readRecords } from "../store/dependencies.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+import { wordingOf } from "./client-wording.ts";
 
 export type ChildCall = Step & { readonly child: TaskReference };
 

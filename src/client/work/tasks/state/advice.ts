@@ -2,7 +2,6 @@
  * Words an error's remedy for its reader: as a call, a command or a button. A message is built again from its parts,
  * because IDs and step names can contain any text.
  */
-import type { Clock } from "../../../../environment.ts";
 import { QuorateError } from "../../../../errors.ts";
 import type { StepIdentity } from "./step-format.ts";
 
@@ -45,7 +44,6 @@ export const AS_CODE: Wording = {
 };
 
 const advice = new WeakMap<Error, Advice>();
-const wordings = new WeakMap<Clock, Wording>();
 
 /** Gives an error the message that the CLI and the dashboard show instead of its own. */
 export function withAdvice(error: QuorateError, message: Advice): QuorateError {
@@ -61,13 +59,4 @@ export function messageIn(say: Wording, error: Error): string {
 export function reworded(say: Wording, error: unknown): unknown {
   if (!(error instanceof QuorateError) || !advice.has(error)) return error;
   return new QuorateError(error.code, error.status, messageIn(say, error));
-}
-
-/** Sets the wording of a client's warnings. As in `logOf`, its clock identifies it. */
-export function setWording(clock: Clock, say: Wording): void {
-  wordings.set(clock, say);
-}
-
-export function wordingOf(clock: Clock): Wording {
-  return wordings.get(clock) ?? AS_CODE;
 }
