@@ -6,6 +6,7 @@ import { coordination } from "./scenarios/coordination.ts";
 import { copiedErrors } from "./scenarios/copied-errors.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
+import { failingSteps } from "./scenarios/failing-steps.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
@@ -37,6 +38,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...rewinds,
   "copied-errors": copiedErrors,
   "ended-backoff": endedBackoff,
+  "failing-steps": failingSteps,
   "kept-steps": keptSteps,
   "late-outcome": lateOutcome,
   replicas,

@@ -6,6 +6,7 @@ import { CURRENT, checkOut, importEntryPoint, LATEST, missingHistory } from "./r
 import { copiedErrors } from "./scenarios/copied-errors.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
+import { failingSteps } from "./scenarios/failing-steps.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
@@ -30,6 +31,7 @@ const SCENARIOS = Object.entries({
   ...versionedDefaults,
   copiedErrors,
   endedBackoff,
+  failingSteps,
   keptSteps,
   largeSteps,
   lateOutcome,
@@ -48,7 +50,14 @@ test(`${LATEST} takes over`, { ...OPTIONS, skip: missingHistory(LATEST) }, async
       .write({ api: current, load: (subpath) => importEntryPoint(CURRENT, subpath), q: writer, name })
       .finally(() => writer.store.close());
     await using q = await released.connect(server.url, CLIENT);
-    await scenario.resume({ api: released, load: (subpath) => importEntryPoint(checkout, subpath), q, name, saved });
+    await scenario.resume({
+      api: released,
+      load: (subpath) => importEntryPoint(checkout, subpath),
+      q,
+      name,
+      saved,
+      hasLeases: true,
+    });
   };
   await Promise.all(SCENARIOS.map(([name, scenario]) => t.test(name, () => takeOver(name, scenario))));
 });
