@@ -17,11 +17,11 @@ interface StepFlags {
 }
 
 /** Like `withQuorate`, for a subcommand whose first argument is a task type. Errors and warnings advise commands. */
-export function withTaskAdvice(
+export function withTaskAdvice<T>(
   terminal: Terminal,
   command: Command,
-  run: (context: LibraryContext) => Promise<void>,
-): Promise<void> {
+  run: (context: LibraryContext) => Promise<T>,
+): Promise<T> {
   const say: Wording = {
     selector: (step) => choiceOf(step).join(" "),
     remedy: (remedy) => {
@@ -32,7 +32,7 @@ export function withTaskAdvice(
   return withQuorate(terminal, command, {}, async (context) => {
     setWording(context.q.store.clock, say);
     try {
-      await run(context);
+      return await run(context);
     } catch (error) {
       throw reworded(say, error);
     }

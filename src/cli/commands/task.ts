@@ -8,7 +8,7 @@ import type { SubmitOptions } from "../../client/work/tasks/store/options.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { warnIgnored } from "../argument-checks.ts";
-import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";
+import { addClientOptions, type LibraryContext, type Output } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
 import { ProgressLine, progressText } from "../format/progress-line.ts";
@@ -20,6 +20,7 @@ import { Interrupt } from "../run-under-lock/interrupt.ts";
 import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
+import { withTaskAdvice } from "./task-advice.ts";
 import { addTaskChanges } from "./task-changes.ts";
 import { detailRows, keyRows, postponedText, waitsText, workerRows } from "./task-details.ts";
 import { addLimits } from "./task-limits.ts";
@@ -161,7 +162,7 @@ function addSubmit(task: Command, terminal: Terminal): void {
     const input = await (argument === undefined
       ? readOptionalJson(terminal)
       : readJsonArgument(terminal, "the input", argument));
-    await withQuorate(terminal, command, {}, async (context) => {
+    await withTaskAdvice(terminal, command, async (context) => {
       const handle = await context.q.tasks.type<unknown, unknown>(type).submit(input, options);
       if (flags.wait === true) return await printResult(context, handle, flags.timeout);
       const { duplicate } = handle;
@@ -221,7 +222,7 @@ function addResult(task: Command, terminal: Terminal): void {
     "quorate task result resize 17 --timeout 1m",
   ]);
   addClientOptions(command).action((type: string, id: string, { timeout }: { readonly timeout?: number }) =>
-    withQuorate(terminal, command, {}, (context) =>
+    withTaskAdvice(terminal, command, (context) =>
       printResult(context, context.q.tasks.type<unknown, unknown>(type).handle(id), timeout),
     ),
   );
@@ -240,7 +241,7 @@ function addStatus(task: Command, terminal: Terminal): void {
     ["quorate task status resize 17", "quorate task status resize 17 --details"],
   );
   addClientOptions(command).action((type: string, id: string, { details }: { readonly details?: boolean }) =>
-    withQuorate(terminal, command, {}, async ({ q, print, format }) => {
+    withTaskAdvice(terminal, command, async ({ q, print, format }) => {
       const handle = q.tasks.type<unknown, unknown>(type).handle(id);
       if (details === true) return print(detailsOutput(type, id, withoutUnreadable(await handle.status({ details }))));
       const status = withoutUnreadable(await handle.status());

@@ -1,7 +1,8 @@
 /** `task export` and `task replay`, which check a deploy against the histories of real tasks. */
 import type { Command } from "commander";
-import { addClientOptions, withQuorate } from "../client-options.ts";
+import { addClientOptions } from "../client-options.ts";
 import { setHelp } from "../commands/help.ts";
+import { withTaskAdvice } from "../commands/task-advice.ts";
 import { ExitWith } from "../failure.ts";
 import { durationOption, wholeNumber } from "../parse-arguments.ts";
 import type { Terminal } from "../terminal.ts";
@@ -25,7 +26,7 @@ function addExport(task: Command, terminal: Terminal): void {
   );
   addClientOptions(command).action(async (type: string, id: string) => {
     const { historyOf } = await import("./histories.ts");
-    const history = await withQuorate(terminal, command, {}, ({ q }) => historyOf(q, type, id));
+    const history = await withTaskAdvice(terminal, command, ({ q }) => historyOf(q, type, id));
     // ASCII survives a shell's code page and an editor's normalization, which would rename steps.
     const toEscape = (unit: string): string => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`;
     terminal.out(`${JSON.stringify(history, null, 2).replace(/[^\n -~]/g, toEscape)}\n`);

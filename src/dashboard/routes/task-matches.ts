@@ -18,6 +18,7 @@ import {
 import type { TaskStage } from "../../index.ts";
 import { required, rule } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { AS_BUTTONS } from "../advice.ts";
 import { type Action, action, type Query, query } from "../route.ts";
 import { FILTER_FIELDS, type FilterFields, filterOf } from "./task-filter.ts";
 
@@ -77,7 +78,7 @@ export const changeMatchingTasks: Action<
       try {
         if ((await confirm(task)) && (await tasks.handle(task.id)[operation](options))) changed++;
       } catch (error) {
-        if (!hasCode(error, "TASK_UNKNOWN")) warnIfRefused(typeContext, error);
+        if (!hasCode(error, "TASK_UNKNOWN")) warnIfRefused(typeContext, error, AS_BUTTONS);
       }
     }
     return changed;

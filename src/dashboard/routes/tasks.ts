@@ -1,11 +1,13 @@
 /** Defines the routes that list task types and tasks, pause and resume types, and submit or change tasks. */
 import { listNames } from "../../client/kv/list-names.ts";
 import { readAvailability } from "../../client/work/registered-outages.ts";
+import { retryFailed } from "../../client/work/tasks/bulk-changes.ts";
 import { type SettingsView, viewSettings } from "../../client/work/tasks/listing/settings-view.ts";
 import { STATE_OF } from "../../client/work/tasks/state/stage.ts";
 import type { TaskPage, TaskPageEntry, TaskReference, TaskStage, TaskStages, TaskState } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { AS_BUTTONS } from "../advice.ts";
 import { tasksToShow, typeToWrite } from "../encryption.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
@@ -192,7 +194,8 @@ export const changeTask: Action<
 
 export const retryFailedTasks: Action<{ type: string; prefix?: string; keepSteps?: boolean }, number> = action(
   { type: required(is.text), prefix: is.text, keepSteps: is.exactBoolean },
-  ({ type, ...filter }, { q, call }) => q.tasks.type(type).retryFailed({ ...filter, ...call }),
+  ({ type, ...filter }, { q, call }) =>
+    retryFailed(q.tasks.type(type).childType.typeContext, { ...filter, ...call }, AS_BUTTONS),
 );
 
 export const removeFailedTasks: Action<{ type: string; prefix?: string }, number> = action(

@@ -212,3 +212,17 @@ test("the dashboard names buttons that it has", async () => {
   for (const label of Object.values(BUTTONS))
     assert.match(pages.join(), new RegExp(`label="${label}"|> *\\s+${label}\\s+<`));
 });
+
+test("the log names buttons for the dashboard's bulk refusals, and calls for the application's", async () => {
+  const { type, failed } = shop("logged");
+  await Promise.all(["all", "matching", "called"].map((id) => failed(id)));
+  await member.call("retryFailedTasks", { type: "logged", prefix: "all" });
+  await member.call("changeMatchingTasks", { type: "logged", ids: ["matching"], operation: "retry" });
+  await type.retryFailed({ prefix: "called" });
+  const refusal = (id) => warnings.find((text) => text.includes(`the task ${id} was not retried`));
+  for (const id of ["all", "matching"]) {
+    assert.match(refusal(id), /use "Keep steps and rerun"/);
+    assert.doesNotMatch(refusal(id), JAVASCRIPT);
+  }
+  assert.match(refusal("called"), /retry\(\{ keepSteps: true \}\)/);
+});

@@ -15,6 +15,7 @@ import { checkFilter, isUnfinished, isUnindexed, SCAN, type Search, type TaskSca
 import { type ScannedTasks, scanTasks } from "./listing/list.ts";
 import { Matcher } from "./listing/match.ts";
 import { readPage } from "./listing/page.ts";
+import type { Wording } from "./state/advice.ts";
 import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "./state/stage.ts";
 import { changeTasks, TASKS_PER_CHANGE, type TaskChange } from "./store/stored-task.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
@@ -185,8 +186,13 @@ const SMALL_BYTES = 256 << 10;
 /**
  * Retries the selected failed tasks and returns their number. Makes one pass in ID order, so a task that fails again is
  * not retried twice.
+ * @param say words the refusals, for a dashboard that shares the application's client
  */
-export async function retryFailed(typeContext: TaskTypeContext, options?: RetryFailedOptions): Promise<number> {
+export async function retryFailed(
+  typeContext: TaskTypeContext,
+  options?: RetryFailedOptions,
+  say?: Wording,
+): Promise<number> {
   const spec = { ...specFor("failed"), keepSteps: RETRY.keepSteps };
   const {
     search,
@@ -202,7 +208,9 @@ export async function retryFailed(typeContext: TaskTypeContext, options?: RetryF
     return typeof task === "string" || (await matcher.confirm(task.stored)) === null ? null : task;
   };
   const retry = (task: FailedTask): Promise<boolean> =>
-    resubmit(typeContext, task, call, ctx, { keepSteps }).catch((error: unknown) => warnIfRefused(typeContext, error));
+    resubmit(typeContext, task, call, ctx, { keepSteps }).catch((error: unknown) =>
+      warnIfRefused(typeContext, error, say),
+    );
   const dependents = new Set<string>();
   let [examined, retried] = [0, 0];
   for await (const page of pages(typeContext, search, () => Math.min(BATCH, limit - retried), ctx)) {

@@ -2,7 +2,7 @@
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
-import { type Advice, AS_CODE, messageIn, withAdvice } from "../state/advice.ts";
+import { type Advice, AS_CODE, messageIn, type Wording, withAdvice } from "../state/advice.ts";
 import type { TaskReference } from "../state/record.ts";
 import {
   type ChildOutcome,
@@ -83,8 +83,12 @@ export async function requireChildren(
 }
 
 /** Reports a refusal that no caller receives, and rethrows any other error. */
-export function warnIfRefused({ store }: TaskTypeContext, error: unknown): false {
+export function warnIfRefused(
+  { store }: TaskTypeContext,
+  error: unknown,
+  say: Wording = wordingOf(store.clock),
+): false {
   if (!(error instanceof QuorateError) || error.code !== "FAILED_PRECONDITION") throw error;
-  logOf(store.clock).warnOnce(messageIn(wordingOf(store.clock), error), "QUORATE_RETRY_REFUSED", error.message);
+  logOf(store.clock).warnOnce(messageIn(say, error), "QUORATE_RETRY_REFUSED", error.message);
   return false;
 }
