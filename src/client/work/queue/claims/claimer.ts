@@ -12,7 +12,7 @@ import { Claim } from "../store/claim.ts";
 import type { StoredMessage } from "../store/delivery-parts.ts";
 import { decodeLenient } from "../store/envelope.ts";
 import { formatGuard } from "../store/format-version.ts";
-import { type Layout, messageIdOf } from "../store/layout.ts";
+import { hiddenPartition, type Layout, messageIdOf } from "../store/layout.ts";
 import type { LimitedClaims, PreparedClaim } from "./limited-claims.ts";
 
 /** A successfully claimed message. */
@@ -107,7 +107,8 @@ export class Claimer {
   }
 
   #claimMessages(candidates: readonly Candidate[], round: Round): Promise<void>[] {
-    if (this.limited === undefined) return splitIntoRuns(candidates).map((run) => this.#claimRun(run, round));
+    if (this.limited === undefined)
+      return splitIntoRuns(candidates, this.#layout).map((run) => this.#claimRun(run, round));
     const messages = candidates.filter((candidate) => candidate.type === "message");
     return [this.limited.claim(messages, (message) => this.#prepare([message], round))];
   }
@@ -203,13 +204,15 @@ export class Claimer {
   }
 }
 
-function splitIntoRuns(candidates: readonly Candidate[]): readonly Run[] {
+function splitIntoRuns(candidates: readonly Candidate[], layout: Layout): readonly Run[] {
   const runs: Run[] = [];
   const latest = new Map<number, Run>();
   for (const next of candidates) {
     if (next.type !== "message") continue;
     const run = latest.get(next.partition);
-    if (run !== undefined && extendsRun(run, next)) run.push(next);
+    // A task in a hidden partition has steps, and therefore an attempt count.
+    if (layout.hasHidden && next.kv.key.startsWith(layout.ready(hiddenPartition(next.partition)))) runs.push([next]);
+    else if (run !== undefined && extendsRun(run, next)) run.push(next);
     else {
       const started: Run = [next];
       latest.set(next.partition, started);

@@ -27,6 +27,7 @@ import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { SharedState } from "../../../session/shared-state.ts";
 import { checkPlaintext } from "../../queue/store/format-version.ts";
+import { commitAlone, commitShared } from "../../shared-commits.ts";
 import { taskFinished, taskUnknown } from "../state/errors.ts";
 import { decodeRecord, isOpenAt } from "../state/format.ts";
 import { encodeJson } from "../state/record.ts";
@@ -83,6 +84,12 @@ interface Outgoing {
   readonly name: string;
   readonly id: string;
   readonly value: ByteString;
+}
+
+interface SendAttempt {
+  readonly waitsIfFailing: boolean;
+  readonly noSpace: QuorateError | null;
+  readonly commit: typeof commitShared;
 }
 
 /** How long a send waits for a task that is finishing. Its worker may have crashed. */
@@ -194,7 +201,9 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
   for (;;) {
     try {
       const waitsIfFailing = clock.now() - startedAt < MAX_FAILING_MS;
-      const result = await trySend(typeContext, message, { waitsIfFailing, noSpace }, ctx);
+      // A shared commit whose response was lost may have been too large for the link.
+      const commit = lostResponse === null ? commitShared : commitAlone;
+      const result = await trySend(typeContext, message, { waitsIfFailing, noSpace, commit }, ctx);
       if (result !== "conflict") return { duplicate: result === "duplicate" && (lostResponse ?? noSpace) === null };
       await ctx.sleep(backoff.next());
     } catch (error) {
@@ -218,7 +227,7 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
 async function trySend(
   typeContext: TaskTypeContext,
   message: Outgoing,
-  { waitsIfFailing, noSpace }: { readonly waitsIfFailing: boolean; readonly noSpace: QuorateError | null },
+  { waitsIfFailing, noSpace, commit }: SendAttempt,
   ctx: OperationContext,
 ): Promise<"sent" | "duplicate" | "conflict"> {
   const { store, keys } = typeContext;
@@ -273,9 +282,7 @@ async function trySend(
     ...(found.has(failingKey) ? [deleteOp(failingKey)] : []),
   ];
   const request = { compare, success, failure: [] };
-  return (await ctx.raceWrite("the message", () => store.txn(request, ctx.callOptions()))).succeeded
-    ? "sent"
-    : "conflict";
+  return (await ctx.raceWrite("the message", () => commit(store, { request }, ctx))) ? "sent" : "conflict";
 }
 
 /** @param totals include this message */
@@ -285,11 +292,12 @@ function messageOps(
   totals: Totals,
 ): RequestOp[] {
   const [root, number] = [keys.steps(taskId), totals.messages - 1];
+  const sentAt = store.clock.wallClock();
   return [
-    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
+    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt, value })),
     putOp(root + PATHS.messageId(id), String(number)),
     putOp(root + PATHS.totals, encodeJson(totals)),
-    putOp(keys.messageNotice(taskId, name), ""),
+    putOp(keys.messageNotice(taskId, name), String(sentAt)),
   ];
 }
 

@@ -3,8 +3,8 @@
  * concurrent ones share a request. The first also marks the task as having steps.
  */
 
-import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
-import { deleteOp, isAbsent, putOp, rangeRequest } from "../../../kv/requests.ts";
+import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import { comparison, deleteOp, isAbsent, putOp, rangeRequest } from "../../../kv/requests.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
@@ -63,6 +63,8 @@ export class StepLog {
   #unstoredOptions: ByteString | undefined;
   /** The results whose chunks an earlier holder has left without a step. The next write deletes them. */
   #abandoned: ByteString[] = [];
+  /** The mailbox's totals when the log was loaded. `data` has the IDs of all messages that they count. */
+  #loadedTotals: KeyValue | undefined;
   readonly #type: string;
   readonly #keys: TaskKeys;
   readonly #delivery: Delivery<Job>;
@@ -123,7 +125,7 @@ export class StepLog {
   /** Reads the paths that start with `under`. */
   async read(under: ByteString): Promise<void> {
     const { claim } = this.#delivery;
-    const { data, seenRevision } = await readSteps((range) => claim.read(range), this.#root, under);
+    const { data, seenRevision, totals } = await readSteps((range) => claim.read(range), this.#root, under);
     for (const path of this.#consumed) data.delete(path);
     if (under === "") this.#abandoned = abandonedResults(data);
     await readLargeResults(claim, this.#root, data, this.data);
@@ -132,6 +134,7 @@ export class StepLog {
       this.data.set(path, value);
       if (path.startsWith(PATHS.inbox) && !this.#skipped.has(path)) this.inboxPaths.add(path);
     }
+    if (under === "") this.#loadedTotals = totals;
     this.seenRevision = Math.max(this.seenRevision ?? 0, seenRevision);
   }
 
@@ -234,17 +237,26 @@ export class StepLog {
   }
 
   async archive(options: ArchiveOptions): Promise<ArchiveWrites> {
-    const { claim, value } = this.#delivery;
-    const mayHaveMessages = options.isFailed || options.mayHaveNotices || this.data.has(PATHS.totals);
-    const mailbox = mayHaveMessages ? await guardMailbox((range) => claim.read(range), this.#root) : null;
-    if (mailbox?.isEmpty === false || (options.isFailed && this.data.size > 0)) await this.read(PATHS.incoming);
-    const unchanged = [mailbox?.unchanged ?? isAbsent(this.#root + PATHS.totals)];
+    const { value } = this.#delivery;
+    const unchanged = [await this.#completeMailbox(options)];
     await this.flush();
     for (const [path, page] of this.#lines?.take() ?? []) this.data.set(path, page);
     const entries = await this.readEntries();
     if (options.isFailed && hasCalls(this.data))
       options = { ...options, discardsIf: noOutcomeAfter(this.#root, this.seenRevision ?? 0) };
     return { ...archiveWrites(this.#keys, value.id, new Map([...this.data, ...entries]), options), unchanged };
+  }
+
+  /** Reads the messages that `data` is likely to lack, and returns a comparison that holds only if it lacks none. */
+  async #completeMailbox({ isFailed, mayHaveNotices }: ArchiveOptions): Promise<Compare> {
+    const loaded = this.#loadedTotals;
+    if (!isFailed && !mayHaveNotices && this.data.get(PATHS.totals) === loaded?.value) {
+      const key = this.#root + PATHS.totals;
+      return loaded === undefined ? isAbsent(key) : comparison(key, { modRevision: loaded.modRevision });
+    }
+    const { unchanged, isEmpty } = await guardMailbox((range) => this.#delivery.claim.read(range), this.#root);
+    if (!isEmpty || (isFailed && this.data.size > 0)) await this.read(PATHS.incoming);
+    return unchanged;
   }
 
   async #writeAll(): Promise<void> {

@@ -1,6 +1,6 @@
 /** Reads the steps and the mailbox of a task, and their archive once it has finished. */
 
-import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, LeaseId } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { batchesOf } from "../../bulk.ts";
@@ -19,6 +19,8 @@ export interface StepSnapshot {
   readonly data: StepData;
   /** The highest modification revision on the first page. Everything that was written until then was read. */
   readonly seenRevision: number;
+  /** The mailbox's totals, unless they have changed since `seenRevision`. */
+  readonly totals?: KeyValue | undefined;
 }
 
 export function readerFor({ store }: TaskTypeContext, ctx: OperationContext): ReadRange {
@@ -33,11 +35,16 @@ export async function readSteps(read: ReadRange, root: ByteString, under: ByteSt
   const data: StepData = new Map();
   const rangeEnd = under === "" ? root + PATHS.largeResults : prefixEnd(root + under);
   let seenRevision: number | undefined;
+  let totals: KeyValue | undefined;
   for (let from = `${root}${under}`; ; ) {
     const kvs = await read(rangeRequest(from, { rangeEnd, limit: PAGE, maxCount: 0 }));
     seenRevision ??= Math.max(0, ...kvs.map(({ modRevision }) => modRevision));
-    for (const { key, value } of kvs) data.set(key.slice(root.length), value);
-    if (kvs.length < PAGE) return { data, seenRevision };
+    for (const kv of kvs) {
+      const path = kv.key.slice(root.length);
+      data.set(path, kv.value);
+      if (path === PATHS.totals && kv.modRevision <= seenRevision) totals = kv;
+    }
+    if (kvs.length < PAGE) return { data, seenRevision, totals };
     from = `${kvs.at(-1)?.key}\0`;
   }
 }

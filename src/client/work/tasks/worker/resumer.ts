@@ -16,6 +16,7 @@ import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { comparison, deletePrefixOp, isAbsent, rangeRequest } from "../../../kv/requests.ts";
 import type { FleetView } from "../../queue/fleet/fleet-view.ts";
+import { commitShared } from "../../shared-commits.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { completeRewind, REWIND_GRACE_MS } from "../changes/rewind-journal.ts";
 import { keysOf } from "../state/child-outcome.ts";
@@ -61,7 +62,7 @@ export class Resumer implements Service {
     this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
   }
 
-  onEvent(signal: Signal, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
+  onEvent(signal: Signal, { key, createRevision, modRevision, version, value }: KeyValue, exists: boolean): void {
     if (signal.type !== "notice" && signal.type !== "cancellation") return;
     const { id } = signal;
     const { keys } = this.#typeContext;
@@ -77,7 +78,7 @@ export class Resumer implements Service {
       return;
     }
     const graceMs = writerGraceMs ?? (key === keys.cancellation(id) ? CANCELLATION_GRACE_MS : 0);
-    const notice: Notice = { key, createRevision, modRevision, graceMs, timer: null };
+    const notice: Notice = { key, createRevision, modRevision, version, value, graceMs, timer: null };
     this.#notices.set(id, notices.set(key, notice));
     this.#schedule(id, notice);
   }
@@ -120,7 +121,7 @@ export class Resumer implements Service {
     const rewind = this.#dueNotice(id, keys.rewinding(id));
     if (rewind !== undefined) await completeRewind(typeContext, id, rewind, ctx);
     const [task] = await readTasks(typeContext, [id], true, ctx);
-    let change: Change | null;
+    let change: Change;
     const only = (...success: RequestOp[]): Change => ({
       compare: (task ?? absentTask(typeContext, id)).unchanged,
       success,
@@ -141,16 +142,22 @@ export class Resumer implements Service {
       return false;
     } else {
       const dismissal = this.#dismissal(task, task.record);
-      change = dismissal === null ? await this.#resumption(task, task.record, ctx) : only(dismissal);
+      if (dismissal === null) return await this.#resume(task, task.record, ctx);
+      change = only(dismissal);
     }
-    return change !== null && !(await commit(typeContext, [change], ctx));
+    return !(await commit(typeContext, [change], ctx));
   }
 
-  async #resumption(task: StoredTask, { waits = [] }: OpenRecord, ctx: OperationContext): Promise<Change | null> {
+  /** Returns true if the task has changed, and must be checked again. */
+  async #resume(task: StoredTask, { waits = [] }: OpenRecord, ctx: OperationContext): Promise<boolean> {
     const typeContext = this.#typeContext;
     const notice = wakingNotice(typeContext.keys, task.id, waits, this.#notices.get(task.id)?.values() ?? []);
     const arrival = notice && { arrivedAt: await arrivalTime(typeContext, task.id, notice, ctx) };
-    return changeOf(typeContext, task, { type: "resume", ...arrival });
+    const change = changeOf(typeContext, task, { type: "resume", ...arrival });
+    if (change === null) return false;
+    const { compare, success, wakeKeys } = change;
+    const write = { request: { compare, success, failure: [] }, wakeKeys };
+    return !(await ctx.race(commitShared(typeContext.store, write, ctx)));
   }
 
   async #reportLate(task: StoredTask | undefined, ctx: OperationContext): Promise<RequestOp[]> {
