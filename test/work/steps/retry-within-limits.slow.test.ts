@@ -68,6 +68,27 @@ for (const more of [{}, { fair: true }, { rate: RATE }, { rate: RATE, fair: true
   });
 }
 
+for (const obstacle of ["rate", "pause"]) {
+  test(`an urgent task does not overtake a retry that waits for its key's ${obstacle}`, async () => {
+    const perKey = { concurrency: 1, ...(obstacle === "rate" && { rate: { limit: 1, windowMs: 8_000 } }) };
+    const { submit, run, seen, type, store } = setUp({ perKey, perType: { rate: { limit: 3, windowMs: 600_000 } } });
+    const startedAt = store.clock.wallClock();
+    await submit("a", 1);
+    if (obstacle === "pause") await run(type.setLimits("k", { pausedUntil: startedAt + 8_000 }));
+    await run((await submit("b", 0, { priority: 0 })).result());
+    assert.equal(seen.calls, "aab");
+    assert.ok(store.clock.wallClock() - startedAt < 30_000, "the waiting retry has used the type's rate");
+  });
+}
+
+test("retries finish after their key's concurrency is lowered to 1", async () => {
+  const { submit, run, seen, type } = setUp({ perKey: { concurrency: 3 } }, { backoffMs: 3_000 });
+  const tasks = [await submit("a", 1), await submit("b", 1), await submit("c", 1)];
+  await run(type.setLimits("k", { concurrency: 1 }));
+  await run(Promise.all(tasks.map((task) => task.result())));
+  assert.equal([...seen.calls].sort().join(""), "aabbcc");
+});
+
 test("a later sleep and a cancellation free the key's slot", async () => {
   const around = (call, task) => call().then(() => task.sleep("rest", 60_000));
   const { submit, run, seen, world } = setUp({ perKey: { concurrency: 1 } }, { backoffMs: 3_000, around });

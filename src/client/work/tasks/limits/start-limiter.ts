@@ -52,6 +52,7 @@ export class StartLimiter {
   readonly #isDraining: () => boolean;
   readonly #refunds: RateRefunds;
   readonly #counted = new WeakMap<Delivery<Job>, CountedStart>();
+  readonly #overConcurrency = new WeakSet<Delivery<Job>>();
   /** Undecided requests, by limit key. */
   readonly #requests = new Map<ByteString, Set<StartRequest>>();
 
@@ -108,6 +109,11 @@ export class StartLimiter {
       // The set may have been emptied and replaced since this request was decided.
       if (requests.size === 0 && this.#requests.get(limitKey) === requests) this.#requests.delete(limitKey);
     }
+  }
+
+  /** Whether a task whose start was denied has no slot, or its key has more slots than its concurrency allows. */
+  exceedsConcurrency(delivery: Delivery<Job>): boolean {
+    return this.#overConcurrency.has(delivery);
   }
 
   /** Whether `refund` has a start to take back. */
@@ -223,6 +229,7 @@ export class StartLimiter {
       const slot = slots[at]?.kvs[0];
       const isReserved = hasReservation(request.delivery, slot, window);
       const lacksSlot = slot === undefined || taken.count > (concurrency ?? 0);
+      if (lacksSlot) this.#overConcurrency.add(request.delivery);
       if (pausedUntil !== undefined || (lacksSlot && this.#mayExceed(request.delivery, override.kvs))) {
         // Its next admission is counted, so its reservation is refunded, once.
         const used = isReserved

@@ -209,6 +209,15 @@ export class ClaimedTask {
     return holdWhileWaiting && concurrency !== undefined;
   }
 
+  /** With `retryWithinLimits`, when the earliest backoff of the task's steps ends. Valid after `load`. */
+  get retryDueAt(): number | undefined {
+    if (this.#parts.steps.retryWithinLimits !== true) return undefined;
+    const times = (this.#log?.loaded ?? []).flatMap(({ kind, state, failures = 0, dueAt }) =>
+      kind === "step" && state === "waiting" && failures > 0 && dueAt !== undefined ? [dueAt] : [],
+    );
+    return times.length === 0 ? undefined : Math.min(...times);
+  }
+
   get #deadlineAt(): number {
     const startedAt = this.isCleaningUp ? undefined : this.marker(PATHS.firstStart);
     return startedAt === undefined ? Number.POSITIVE_INFINITY : Math.ceil(Number(startedAt) + this.#parts.deadlineMs);

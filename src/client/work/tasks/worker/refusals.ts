@@ -60,7 +60,7 @@ export class Refusals {
     const { delivery } = task;
     const { delayMs } = refused;
     task.recordPostponement(refused);
-    if (this.#parts.refundTypeRate === true) await this.#refundToType(task, attempt);
+    if (this.#parts.refundTypeRate === true) await this.refundToType(task, attempt);
     if (delayMs !== null) {
       // A batch handler that throws refuses all its tasks, which would keep returning together.
       if (task.batchState === "shared" && refused.scope !== "task") delivery.limitBatch(1);
@@ -80,7 +80,7 @@ export class Refusals {
   async suspend(task: ClaimedTask, refused: Refused, attempt: Attempt<unknown>, suspension: Suspension): Promise<void> {
     // Its waits decide when it resumes, even in a cleanup.
     task.recordPostponement(refused, false);
-    if (this.#parts.refundTypeRate === true) await this.#refundToType(task, attempt);
+    if (this.#parts.refundTypeRate === true) await this.refundToType(task, attempt);
     await this.#refund(attempt);
     await task.suspend(suspension, this.#keepsSlot(task, refused));
   }
@@ -90,7 +90,7 @@ export class Refusals {
   }
 
   /** The type's window has counted the claim in the same transaction. */
-  async #refundToType({ delivery }: ClaimedTask, attempt: Attempt<unknown> | null): Promise<void> {
+  async refundToType({ delivery }: ClaimedTask, attempt: Attempt<unknown> | null): Promise<void> {
     const [rate, windowKey] = [this.#parts.perType?.rate, this.#parts.typeContext.layout.limitWindow];
     if (rate === undefined || attempt?.steps?.hasWorked === true) return;
     await this.#typeRefunds.refund({ windowKey, openedAt: delivery.claim.fence, rate });

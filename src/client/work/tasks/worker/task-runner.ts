@@ -38,6 +38,8 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 const MAX_SINGLE_STARTS = 4;
 /** How often a task that keeps its slot looks for capacity in its key's rate window. */
 const RATE_RECHECK_MS = 1_000;
+/** An overdue retry of a step looks less often, because an outage can leave one for every key. */
+const MAX_RETRY_RECHECK_MS = 30_000;
 /** How often a resumed task checks whether the locks of its previous run are released. */
 const HOLDS_RECHECK_MS = 500;
 
@@ -287,8 +289,7 @@ export class TaskRunner {
     const startWithinRate = async (): Promise<boolean> => {
       if (isClosing()) return true;
       if (this.#starts.applies(delivery) && !(await this.#starts.acquire(delivery, task.task))) {
-        const keepsSlot = task.keepsSlot && delivery.hasRunBefore;
-        await task.release(keepsSlot ? { type: "snooze", delayMs: RATE_RECHECK_MS } : { type: "defer" });
+        await this.#waitForKey(task);
         return false;
       }
       await start();
@@ -299,6 +300,22 @@ export class TaskRunner {
     const started = Promise.resolve(previous).then(startWithinRate);
     this.#singleStarts.push(started.catch(() => undefined));
     return started;
+  }
+
+  /** Ends the claim of a task whose start its key's limits have denied. */
+  async #waitForKey(task: ClaimedTask): Promise<void> {
+    const { delivery, retryDueAt } = task;
+    if (task.keepsSlot && delivery.hasRunBefore)
+      return await task.release({ type: "snooze", delayMs: RATE_RECHECK_MS });
+    // With several slots, newly admitted tasks would use each rate window before the retry looks again.
+    const hasOnlySlot =
+      this.#parts.overrides.limitsOf(delivery.value.key).concurrency === 1 &&
+      !this.#starts.exceedsConcurrency(delivery);
+    if (retryDueAt === undefined || !hasOnlySlot) return await task.release({ type: "defer" });
+    await this.#refusals.refundToType(task, null);
+    const overdueMs = this.#parts.typeContext.store.clock.wallClock() - retryDueAt;
+    const delayMs = Math.min(MAX_RETRY_RECHECK_MS, Math.max(RATE_RECHECK_MS, Math.round(overdueMs / 10)));
+    await task.release({ type: "snooze", delayMs, keepsSlot: true });
   }
 
   /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */
