@@ -213,6 +213,21 @@ test("the dashboard names buttons that it has", async () => {
     assert.match(pages.join(), new RegExp(`label="${label}"|> *\\s+${label}\\s+<`));
 });
 
+test("an unknown task is explained without JavaScript, except to a program", async () => {
+  const { type, failed } = shop("known");
+  await failed("1");
+  const messages = [
+    await member.call("changeTask", { type: "known", id: "2", operation: "retry" }).catch(({ message }) => message),
+  ];
+  for (const subcommand of ["status", "result", "export", "retry", "cancel", "wake"])
+    messages.push((await task(`${subcommand} known 2`)).stderr);
+  for (const message of messages) {
+    assert.match(message, /the task 2 was not found/);
+    assert.doesNotMatch(message, JAVASCRIPT);
+  }
+  await assert.rejects(type.handle("2").status(), /tx\.submit\(\)/);
+});
+
 test("the log names buttons for the dashboard's bulk refusals, and calls for the application's", async () => {
   const { type, failed } = shop("logged");
   await Promise.all(["all", "matching", "called"].map((id) => failed(id)));

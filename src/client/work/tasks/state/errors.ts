@@ -76,10 +76,15 @@ export function deadlinePassed(ms: number, postponedBecause?: string): QuorateEr
 }
 
 export function taskUnknown(id: string): QuorateError {
-  return new QuorateError(
+  const error = new QuorateError(
     "TASK_UNKNOWN",
     GrpcStatus.notFound,
     `the task ${id} was not found: check the ID, or increase keepMs to retain results longer; a task from tx.on() or tx.submit() exists only once its transaction has committed`,
+  );
+  return withAdvice(
+    error,
+    () =>
+      `the task ${id} was not found: check the type and the ID; a finished task is kept only for a limited time, and one submitted in a transaction exists only once that has committed`,
   );
 }
 
