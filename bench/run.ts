@@ -16,6 +16,7 @@ const programs = [
   "simulation",
   "postgres",
   "steps",
+  "workflows",
   "replica",
   "metrics",
   "isolated",

@@ -1,8 +1,7 @@
 /**
- * Measures durable steps: the cost of sleeping tasks, the cost of a step in a long task, and five-step workflows on
- * PostgreSQL against DBOS.
+ * Measures durable steps: the cost of sleeping tasks, and the cost of a step in a long task.
  *
- *   npm run bench -- steps [--only sleeping,long,workflows] [--stores member,postgres] [--rounds 3] [--sleeping 100000] [--check]
+ *   npm run bench -- steps [--only sleeping,long] [--stores member,postgres] [--rounds 3] [--sleeping 100000] [--check]
  */
 import { availableParallelism, loadavg } from "node:os";
 import { parseArgs } from "node:util";
@@ -13,9 +12,8 @@ import { createDatabase, type Database } from "./postgres/database.ts";
 import { measureLongTask } from "./steps/long-task.ts";
 import { measureSleeping } from "./steps/sleeping.ts";
 import { onDatabase, type StoreUnderTest, startMember } from "./steps/stores.ts";
-import { compareWorkflows } from "./steps/workflows.ts";
 
-const PARTS = ["sleeping", "long", "workflows"];
+const PARTS = ["sleeping", "long"];
 const STORES = ["member", "postgres"];
 
 const { values } = parseArgs({
@@ -29,6 +27,9 @@ const { values } = parseArgs({
 });
 const rounds = parseIntegerOption("rounds", values.rounds);
 const sleeping = parseIntegerOption("sleeping", values.sleeping);
+if (values.only.split(",").includes("workflows")) {
+  exitWithUsageError('"workflows" is a separate benchmark: run npm run bench -- workflows');
+}
 const only = parseList("only", values.only, PARTS);
 const stores = parseList("stores", values.stores, STORES);
 const missingProgram = missing(POSTGRES);
@@ -40,7 +41,6 @@ const server = await PostgresServer.start();
 const admin = server.pool({ max: 1 });
 const misses: string[] = [];
 try {
-  if (only.includes("workflows")) misses.push(...(await compareWorkflows(newDatabase, rounds)));
   if (only.includes("long")) await onEachStore((store) => measureLongTask(store, rounds));
   if (only.includes("sleeping")) await onEachStore((store) => measureSleeping(store, sleeping));
 } finally {

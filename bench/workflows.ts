@@ -1,0 +1,91 @@
+/**
+ * Compares workflows on the packed package with Restate and DBOS. bench/README.md describes the method.
+ *
+ *   npm run bench -- workflows [--subjects member,restate] [--loads five:1,long] [--rounds 3] [--seconds 0.5] [--warm-up 400] [--size 1000] [--tarball FILE]
+ */
+import { spawn } from "node:child_process";
+import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { parseArgs } from "node:util";
+import { build } from "esbuild";
+import { POSTGRES } from "../test/support/postgres-server.ts";
+import { missing, versionOf } from "../test/support/programs.ts";
+import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
+import { describeEnvironment } from "./environment.ts";
+import { installPacked } from "./packed.ts";
+import { CALLERS_FILE, type Load, type Plan, SUBJECTS, type Subject } from "./workflows/plan.ts";
+
+/** Not in bench/package.json, because the server is large and no other benchmark needs it. */
+const RESTATE = ["@restatedev/restate-sdk@1.17.2", `@restatedev/restate-server-linux-${process.arch}@1.8.1`];
+const NAMES = SUBJECTS.map(({ name }) => name).join(",");
+
+const { values } = parseArgs({
+  options: {
+    subjects: { type: "string", default: NAMES },
+    loads: { type: "string", default: "five:1,five:64,wait:1,wait:64,long,fan" },
+    rounds: { type: "string", default: "3" },
+    seconds: { type: "string", default: "0.5" },
+    "warm-up": { type: "string", default: "400" },
+    size: { type: "string", default: "1000" },
+    tarball: { type: "string" },
+  },
+});
+const settings = {
+  subjects: values.subjects.split(",").map(parseSubject),
+  loads: values.loads.split(",").map(parseLoad),
+  rounds: parseIntegerOption("rounds", values.rounds),
+  seconds: Number(values.seconds),
+  warmUp: parseIntegerOption("warm-up", values["warm-up"]),
+  size: parseIntegerOption("size", values.size),
+};
+if (!Number.isFinite(settings.seconds) || settings.seconds <= 0) {
+  exitWithUsageError(`--seconds is "${values.seconds}": use a number above 0`);
+}
+if (values.tarball !== undefined && !existsSync(values.tarball)) {
+  exitWithUsageError(`--tarball ${values.tarball} does not exist`);
+}
+const servers = new Set(settings.subjects.map(({ server }) => server));
+const missingProgram = servers.has("postgres") && missing(POSTGRES);
+if (missingProgram !== false) exitWithUsageError(missingProgram);
+
+const project = mkdtempSync(join(tmpdir(), "quorate-workflows-"));
+process.on("exit", () => rmSync(project, { recursive: true, force: true }));
+await installPacked(project, values.tarball, servers.has("restate") ? RESTATE : []);
+await build({
+  entryPoints: [join(import.meta.dirname, "workflows", "callers.ts")],
+  outfile: join(project, CALLERS_FILE),
+  bundle: true,
+  packages: "external",
+  platform: "node",
+  format: "esm",
+  // The repository's tsconfig.json would resolve "quorate" to the sources.
+  tsconfigRaw: {},
+});
+console.log(describeEnvironment() + (servers.has("postgres") ? `, ${versionOf(POSTGRES)}` : ""));
+compareInNamespace({ ...settings, project });
+
+/** Restate looks up api.github.com even without telemetry, so all subjects run in a namespace with only loopback. */
+function compareInNamespace(plan: Plan): void {
+  const flags = process.getuid?.() === 0 ? ["--net"] : ["--net", "--map-current-user", "--keep-caps"];
+  const command = [process.execPath, join(import.meta.dirname, "workflows", "comparison.ts"), JSON.stringify(plan)];
+  const child = spawn("unshare", [...flags, "sh", "-c", 'ip link set lo up && exec "$@"', "sh", ...command], {
+    stdio: "inherit",
+  });
+  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
+  child.on("error", ({ message }) => exitWithUsageError(`${message}: use Linux with util-linux and iproute2`));
+  child.on("exit", (code) => process.exit(code ?? 1));
+}
+
+function parseSubject(text: string): Subject {
+  return (
+    SUBJECTS.find(({ name }) => name === text) ?? exitWithUsageError(`--subjects has "${text}": use some of ${NAMES}`)
+  );
+}
+
+function parseLoad(text: string): Load {
+  if (text === "long" || text === "fan") return { name: text };
+  const [, name, callers] = /^(\w+):([1-9]\d*)$/.exec(text) ?? [];
+  if (name === "five" || name === "wait") return { name, callers: Number(callers) };
+  return exitWithUsageError(`--loads has "${text}": use five:CALLERS, wait:CALLERS, long or fan`);
+}

@@ -1,0 +1,104 @@
+/** Starts the subjects, alternates between them, and prints a table for each load. Runs in the network namespace. */
+import { type ChildProcess, fork } from "node:child_process";
+import { once } from "node:events";
+import { join } from "node:path";
+import { median } from "../median.ts";
+import { formatNumber, table } from "../table.ts";
+import { CALLERS_FILE, type Load, type Plan, type RunRequest, type Subject, type Timing } from "./plan.ts";
+import { startServer } from "./servers.ts";
+import { trackUsage } from "./usage.ts";
+
+/** All ports are free in a new namespace. */
+const FIRST_PORT = 24_000;
+const MIN_WORKFLOWS = 10;
+const RESPONSE_TIMEOUT_MS = 120_000;
+const COLUMNS = ["per second", "p50 ms", "p99 ms", "CPU ms", "of server", "commits", "wake-ups"] as const;
+const RATIOS = ["per second", "p50 ms", "CPU ms"] as const;
+
+type Run = Readonly<Record<(typeof COLUMNS)[number], number>>;
+
+interface Running {
+  readonly subject: Subject;
+  readonly server: ChildProcess;
+  readonly callers: ChildProcess;
+}
+
+const plan = JSON.parse(process.argv[2] ?? "") as Plan;
+Object.assign(process.env, { RESTATE_LOGGING: "ERROR", DO_NOT_TRACK: "1", NODE_OPTIONS: "--no-deprecation" });
+for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
+// Each subject adds exit listeners that stop its processes and remove its data.
+process.setMaxListeners(0);
+
+const all: Running[] = [];
+for (const [i, subject] of plan.subjects.entries()) all.push(await start(subject, FIRST_PORT + 10 * i));
+for (const load of plan.loads) {
+  const runs = new Map<string, Run[]>(plan.subjects.map(({ name }) => [name, []]));
+  for (let round = 0; round < plan.rounds; round++) {
+    for (const running of all) runs.get(running.subject.name)?.push(await measure(running, load));
+  }
+  print(load, runs);
+}
+process.exit(0);
+
+/** Starts a subject's processes, and warms them up. */
+async function start(subject: Subject, port: number): Promise<Running> {
+  const ports = { client: port, admin: port + 1, peer: port + 2, handlers: port + 3 };
+  const server = startServer(subject, plan.project, ports);
+  const argument = JSON.stringify({ subject, ports, size: plan.size });
+  const callers = fork(join(plan.project, CALLERS_FILE), [argument], { cwd: plan.project });
+  process.prependListener("exit", () => callers.kill("SIGKILL"));
+  callers.on("exit", (code, signal) => {
+    throw new Error(`the callers of ${subject.name} exited with ${code ?? signal}`);
+  });
+  const running = { subject, server, callers };
+  await responseOf(running);
+  await ask(running, { load: { name: "five", callers: 16 }, seconds: 0, minWorkflows: plan.warmUp });
+  await ask(running, { load: { name: "wait", callers: 64 }, seconds: 0, minWorkflows: plan.warmUp / 5 });
+  return running;
+}
+
+function ask<T>(running: Running, request: RunRequest | "commits"): Promise<T> {
+  running.callers.send(request);
+  return responseOf(running);
+}
+
+async function responseOf<T>({ subject, callers }: Running): Promise<T> {
+  const timeoutMs = RESPONSE_TIMEOUT_MS + Math.ceil(1000 * plan.seconds);
+  try {
+    return (await once(callers, "message", { signal: AbortSignal.timeout(timeoutMs) }))[0] as T;
+  } catch (cause) {
+    throw new Error(`${subject.name} did not respond within ${timeoutMs} ms: use a smaller load`, { cause });
+  }
+}
+
+async function measure(running: Running, load: Load): Promise<Run> {
+  const commitsBefore = await ask<number>(running, "commits");
+  const [usedByCallers, usedByServer] = [trackUsage(running.callers.pid), trackUsage(running.server.pid)];
+  const { latencies, ms } = await ask<Timing>(running, { load, seconds: plan.seconds, minWorkflows: MIN_WORKFLOWS });
+  const [callers, server] = [usedByCallers(), usedByServer()];
+  const commits = (await ask<number>(running, "commits")) - commitsBefore;
+  const count = latencies.length;
+  const sorted = latencies.toSorted((a, b) => a - b);
+  const quantile = (p: number): number => sorted[Math.round(p * (count - 1))] ?? Number.NaN;
+  return {
+    "per second": (1000 * count) / ms,
+    "p50 ms": quantile(0.5),
+    "p99 ms": quantile(0.99),
+    "CPU ms": (callers.cpuMs + server.cpuMs) / count,
+    "of server": server.cpuMs / count,
+    commits: commits / count,
+    "wake-ups": (callers.wakeUps + server.wakeUps) / count,
+  };
+}
+
+function print(load: Load, runs: ReadonlyMap<string, readonly Run[]>): void {
+  const medianOf = (name: string, column: keyof Run): number => median(runs.get(name)?.map((run) => run[column]) ?? []);
+  const rows = plan.subjects.map(({ name, peer }) => {
+    const cells = [name, ...COLUMNS.map((column) => formatNumber(medianOf(name, column)))];
+    if (peer === undefined || !runs.has(peer)) return cells;
+    return [...cells, peer, ...RATIOS.map((column) => (medianOf(name, column) / medianOf(peer, column)).toFixed(2))];
+  });
+  const title = load.callers === undefined ? load.name : `${load.name}:${load.callers}`;
+  const header = [`${title}, per workflow`, ...COLUMNS, "peer", "rate / peer", "p50 / peer", "CPU / peer"];
+  console.log(`\n${table([header, ...rows])}`);
+}
