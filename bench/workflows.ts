@@ -4,7 +4,7 @@
  *   npm run bench -- workflows [--subjects member,restate] [--loads five:1,long] [--rounds 3] [--seconds 0.5] [--warm-up 400] [--size 1000] [--tarball FILE]
  */
 import { spawn } from "node:child_process";
-import { existsSync, mkdtempSync, rmSync } from "node:fs";
+import { chmodSync, existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
@@ -18,6 +18,8 @@ import { CALLERS_FILE, type Load, type Plan, SUBJECTS, type Subject } from "./wo
 
 /** Not in bench/package.json, because the server is large and no other benchmark needs it. */
 const RESTATE = ["@restatedev/restate-sdk@1.17.2", `@restatedev/restate-server-linux-${process.arch}@1.8.1`];
+/** PostgreSQL deletes files as it exits, which would interrupt the removal of the project. */
+const SERVER_EXIT_MS = 1_000;
 const NAMES = SUBJECTS.map(({ name }) => name).join(",");
 
 const { values } = parseArgs({
@@ -50,7 +52,9 @@ const missingProgram = servers.has("postgres") && missing(POSTGRES);
 if (missingProgram !== false) exitWithUsageError(missingProgram);
 
 const project = mkdtempSync(join(tmpdir(), "quorate-workflows-"));
-process.on("exit", () => rmSync(project, { recursive: true, force: true }));
+process.on("exit", () => rmSync(project, { recursive: true, force: true, maxRetries: 5 }));
+// PostgreSQL may run as another user, and its data is in the project.
+chmodSync(project, 0o711);
 await installPacked(project, values.tarball, servers.has("restate") ? RESTATE : []);
 await build({
   entryPoints: [join(import.meta.dirname, "workflows", "callers.ts")],
@@ -74,7 +78,7 @@ function compareInNamespace(plan: Plan): void {
   });
   for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
   child.on("error", ({ message }) => exitWithUsageError(`${message}: use Linux with util-linux and iproute2`));
-  child.on("exit", (code) => process.exit(code ?? 1));
+  child.on("exit", (code) => setTimeout(() => process.exit(code ?? 1), SERVER_EXIT_MS));
 }
 
 function parseSubject(text: string): Subject {

@@ -26,7 +26,7 @@ interface Running {
 const plan = JSON.parse(process.argv[2] ?? "") as Plan;
 Object.assign(process.env, { RESTATE_LOGGING: "ERROR", DO_NOT_TRACK: "1", NODE_OPTIONS: "--no-deprecation" });
 for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exit(1));
-// Each subject adds exit listeners that stop its processes and remove its data.
+// Each subject adds exit listeners that stop its processes.
 process.setMaxListeners(0);
 
 const all: Running[] = [];
@@ -46,7 +46,7 @@ async function start(subject: Subject, port: number): Promise<Running> {
   const server = startServer(subject, plan.project, ports);
   const argument = JSON.stringify({ subject, ports, size: plan.size });
   const callers = fork(join(plan.project, CALLERS_FILE), [argument], { cwd: plan.project });
-  process.prependListener("exit", () => callers.kill("SIGKILL"));
+  process.on("exit", () => callers.kill("SIGKILL"));
   callers.on("exit", (code, signal) => {
     throw new Error(`the callers of ${subject.name} exited with ${code ?? signal}`);
   });

@@ -1,7 +1,7 @@
-/** Starts a subject's server, with fsync. The server and its data are removed when this process exits. */
+/** Starts a subject's server, with fsync. The server is stopped when this process exits. */
 import { type ChildProcess, execFileSync, spawn } from "node:child_process";
-import { chownSync, mkdtempSync, openSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { networkInterfaces, tmpdir } from "node:os";
+import { chownSync, mkdtempSync, openSync, readFileSync, writeFileSync } from "node:fs";
+import { networkInterfaces } from "node:os";
 import { dirname, join } from "node:path";
 import { POSTGRES } from "../../test/support/postgres-server.ts";
 import { httpUrl, type Ports, type Subject } from "./plan.ts";
@@ -19,12 +19,11 @@ interface Command {
 }
 
 export function startServer({ name, server }: Subject, project: string, ports: Ports): ChildProcess {
-  const directory = mkdtempSync(join(tmpdir(), "quorate-workflows-data-"));
-  process.on("exit", () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  const directory = mkdtempSync(join(project, "data-"));
   const { program, args, user } = { member, restate, postgres }[server]({ project, directory, ports });
   const log = join(directory, "log");
   const child = spawn(program, args, { cwd: directory, stdio: ["ignore", "ignore", openSync(log, "a")], ...user });
-  process.prependListener("exit", () => child.kill(server === "postgres" ? "SIGQUIT" : "SIGKILL"));
+  process.on("exit", () => child.kill(server === "postgres" ? "SIGQUIT" : "SIGKILL"));
   return child.on("exit", (code, signal) => {
     throw new Error(`the server of ${name} exited with ${code ?? signal}\n${readFileSync(log, "utf8")}`);
   });
