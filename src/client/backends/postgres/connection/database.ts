@@ -48,6 +48,10 @@ export interface Statement {
   readonly hint?: string | null;
   /** The server cuts a longer response off after its header. Only for a function. */
   readonly maxResponseBytes?: number;
+  /** Called for each piece of the response as it arrives. */
+  readonly onData?: (bytes: number) => void;
+  /** Returns false if the caller wants the error of a failed attempt, in order to ask for less. */
+  readonly mayRetry?: () => boolean;
 }
 
 /** Sends a statement on the connection of the current attempt. */
@@ -152,6 +156,7 @@ export class Database {
         }
         // The caller decides what to do about a full disk.
         if (ctx.reason !== null || error.code === "NO_SPACE" || !outlasts(error, this.#hasProgressed)) throw error;
+        if (statement.mayRetry?.() === false) throw error;
         ctx.lastFailure = error;
         onRetry(ctx.what, error);
         backoff ??= new Backoff(random);
@@ -188,6 +193,7 @@ export class Database {
     ctx.beforeSending();
     attempt.isInFlight = true;
     let rows: readonly Row[];
+    const stopReporting = statement.onData && connection.onData(statement.onData);
     try {
       rows = await this.#query(connection, statement, [...values, seen]);
     } catch (error) {
@@ -201,6 +207,8 @@ export class Database {
       await connection.query(`CALL ${this.schema.id}.recover($1, $2)`, [seen, clusterId]);
       ctx.throwIfDone();
       return await this.#send(connection, statement, values, attempt, ctx);
+    } finally {
+      stopReporting?.();
     }
     const body = new Reader(bytesOf(rows[0]?.[0]));
     const [clusterId, revision] = [body.bigint(), body.number()];

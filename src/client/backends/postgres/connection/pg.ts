@@ -78,6 +78,14 @@ export class Connection {
     return rows;
   }
 
+  /** Reports each piece that arrives on the open connection, even within a row. Returns a function that stops that. */
+  onData(listener: (bytes: number) => void): () => void {
+    const stream = this.client.connection?.stream;
+    const report = (chunk: Uint8Array): void => listener(chunk.length);
+    stream?.on("data", report);
+    return () => void stream?.off("data", report);
+  }
+
   /** Whether no pooler is in between. A pooler announces a process ID of its own. */
   async isDirect(): Promise<boolean> {
     const [[pid] = []] = await this.query("SELECT pg_backend_pid()");

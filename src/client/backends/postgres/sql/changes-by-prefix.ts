@@ -14,9 +14,13 @@ const MAX_SEARCHED_BYTES = 16_384;
  *
  * The subqueries hide the revisions from the planner, which would otherwise plan each execution again.
  * `end_stalled_clients` recognizes the query by its first words.
+ *
+ * @param isPaced adds a parameter before `seen`, for the size of a page in bytes. It also changes the first words, because a
+ * revision cannot be split, and on a slow link one may take longer than `end_stalled_clients` allows.
  */
-export function changesByPrefix({ id: s }: Schema): string {
-  return `SELECT ${s}.changes(${Number.MAX_SAFE_INTEGER}, '{}', '{}', $6)::text e, NULL::text p, NULL::bigint r
+export function changesByPrefix({ id: s }: Schema, isPaced: boolean = false): string {
+  const [mark, maxBytes, seen] = isPaced ? ["/* slow link */ ", "$6::bigint", "$7"] : ["", MAX_CHANGES_BYTES, "$6"];
+  return `${mark}SELECT ${s}.changes(${Number.MAX_SAFE_INTEGER}, '{}', '{}', ${seen})::text e, NULL::text p, NULL::bigint r
 UNION ALL
 SELECT ${asBase64("string_agg(events, '')")}, encode(other, 'escape'), max(revision) FROM (
   SELECT *, sum(length(events)) OVER (ORDER BY revision GROUPS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) bytes FROM (
@@ -26,5 +30,5 @@ SELECT ${asBase64("string_agg(events, '')")}, encode(other, 'escape'), max(revis
     FROM (SELECT revision, ctid id, prefix, events, array_position($3::bytea[], prefix) i FROM ${s}.log
       WHERE revision > (SELECT $1::bigint) AND revision <= (SELECT $2::bigint)
       ORDER BY revision FETCH FIRST ${PAGE_ROWS} ROWS WITH TIES) page OFFSET 0) filtered) summed
-WHERE coalesce(bytes, 0) <= ${MAX_CHANGES_BYTES} GROUP BY other, CASE WHEN events IS NOT NULL THEN id END`;
+WHERE coalesce(bytes, 0) <= ${maxBytes} GROUP BY other, CASE WHEN events IS NOT NULL THEN id END`;
 }

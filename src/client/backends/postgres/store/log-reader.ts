@@ -1,19 +1,28 @@
 /**
  * Reads the log for watches: by their ranges if they are few, and otherwise by the prefixes of its rows, so that a read
- * depends on what was written and not on what is watched.
+ * depends on what was written and not on what is watched. Only a read by prefix can have smaller pages, so a slow link uses it too.
  */
 import type { Clock } from "../../../../environment.ts";
 import type { ByteString, WatchEvent } from "../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import { TransferSize } from "../../../drivers/transfer-size.ts";
 import type { Database, Response, Statement } from "../connection/database.ts";
 import { changesByPrefix } from "../sql/changes-by-prefix.ts";
+import { MAX_CHANGES_BYTES } from "../sql/history.ts";
 import { MAX_PREFIX_BYTES } from "../sql/tables.ts";
 import { bigintArray, byteaArray, bytesOf, decodeEvents, Reader } from "./wire.ts";
 
 const CHANGES: Statement = { name: "changes", isWrite: false, kind: "urgent" };
+/** How long a read may receive nothing. */
 const READ_TIMEOUT_MS = 5_000;
 /** A revision is read as a whole, and one that deletes a range can have 1 GiB. */
 const LARGE_READ_TIMEOUT_MS = 120_000;
+/** A shorter response, such as an error, says nothing about the link. */
+const MIN_TRANSFER_BYTES = 4 * 1024;
+/** How long a page should take on a slow link. */
+const PAGE_MS = 2_000;
+/** Pages follow the link's speed for this long after a slow or broken transfer. */
+const PACED_MS = 600_000;
 /** Later than every revision. */
 export const NEVER: number = Number.MAX_SAFE_INTEGER;
 
@@ -51,6 +60,9 @@ export class LogReader {
   readonly #clock: Clock;
   readonly #isWanted: () => boolean;
   readonly #byPrefix: Statement;
+  readonly #paced: Statement;
+  #pageSize = new TransferSize(MAX_CHANGES_BYTES, PAGE_MS);
+  #pacedUntil = Number.NEGATIVE_INFINITY;
 
   /** @param isWanted whether to repeat a read that has timed out */
   constructor(database: Database, clock: Clock, isWanted: () => boolean) {
@@ -58,6 +70,12 @@ export class LogReader {
     this.#clock = clock;
     this.#isWanted = isWanted;
     this.#byPrefix = { ...CHANGES, name: "changes_by_prefix", text: changesByPrefix(database.schema) };
+    this.#paced = { ...CHANGES, name: "changes_paced", text: changesByPrefix(database.schema, true) };
+  }
+
+  /** Whether the link needs smaller pages than `byRanges` reads. */
+  get isPaced(): boolean {
+    return this.#pageSize.bytes < MAX_CHANGES_BYTES && this.#clock.now() < this.#pacedUntil;
   }
 
   async byRanges(since: number, keys: readonly ByteString[], ends: readonly ByteString[]): Promise<Changes> {
@@ -93,7 +111,7 @@ export class LogReader {
   }
 
   async #page(since: number, until: number, filters: readonly RowFilter[]): Promise<Page> {
-    const response = await this.#call(this.#byPrefix, since, [
+    const response = await this.#call(this.isPaced ? this.#paced : this.#byPrefix, since, [
       until,
       byteaArray(filters.map(({ prefix }) => prefix)),
       bigintArray(filters.map(({ afterRevision }) => afterRevision)),
@@ -111,19 +129,55 @@ export class LogReader {
     return { revision, compacted: response.body.number(), covered: last || Math.min(until, revision), rows, others };
   }
 
-  /** Doubles the timeout while a read times out although the server responds to one without events. */
+  /** Doubles the timeout while the server takes too long to prepare a response, although it responds to a read without events. */
   async #call(statement: Statement, since: number, values: readonly unknown[]): Promise<Response> {
-    const read = async (after: number, timeoutMs: number): Promise<Response> => {
-      using ctx = OperationContext.forRequest(this.#clock, { label: "watch", timeoutMs }, () => undefined);
-      return await this.#database.call(statement, [after, ...values], ctx);
-    };
+    const wasPaced = this.isPaced;
+    const read = (after: number, timeoutMs: number): Promise<Response> =>
+      this.#read(
+        statement,
+        [after, ...values, ...(statement === this.#paced ? [this.#pageSize.bytes] : [])],
+        timeoutMs,
+      );
     for (let timeoutMs = READ_TIMEOUT_MS; ; timeoutMs = Math.min(2 * timeoutMs, LARGE_READ_TIMEOUT_MS)) {
       try {
         return await read(since, timeoutMs);
       } catch (error) {
-        if (!hasCode(error, "TIMEOUT") || !this.#isWanted()) throw error;
+        if (!hasCode(error, "TIMEOUT") || !this.#isWanted() || (this.isPaced && !wasPaced)) throw error;
         await read(NEVER, READ_TIMEOUT_MS);
       }
+    }
+  }
+
+  /** The timeout restarts whenever data arrives. A transfer that breaks off is not retried, because the next is smaller. */
+  async #read(statement: Statement, values: readonly unknown[], timeoutMs: number): Promise<Response> {
+    const clock = this.#clock;
+    using ctx = OperationContext.forRequest(clock, { label: "watch", timeoutMs }, () => undefined);
+    let [received, firstAt] = [0, 0];
+    const isTransfer = (): boolean => received >= MIN_TRANSFER_BYTES;
+    const onData = (bytes: number): void => {
+      if (received === 0) firstAt = clock.now();
+      received += bytes;
+      if (isTransfer() && this.#isWanted()) ctx.suspendTimeout(timeoutMs - ctx.remainingMs);
+    };
+    const mayRetry = (): boolean => {
+      if (isTransfer()) return false;
+      received = 0;
+      return true;
+    };
+    try {
+      const response = await this.#database.call({ ...statement, onData, mayRetry }, values, ctx);
+      if (isTransfer()) {
+        const tookMs = clock.now() - firstAt;
+        this.#pageSize.record(received, tookMs);
+        if (tookMs > PAGE_MS) this.#pacedUntil = clock.now() + PACED_MS;
+      }
+      return response;
+    } catch (error) {
+      if (isTransfer()) {
+        this.#pageSize = new TransferSize(MAX_CHANGES_BYTES, PAGE_MS);
+        this.#pacedUntil = clock.now() + PACED_MS;
+      }
+      throw error;
     }
   }
 }

@@ -29,6 +29,8 @@ const MAX_COUNT = 1_024;
 const MAX_REVISIONS_BEHIND = 1_000;
 /** A range that has reached a bound is read alone for this long. */
 const LARGE_MS = 60_000;
+/** Fewer reads share a statement after one that took longer, as on a slow link. */
+const SLOW_MS = 2_000;
 const MAX_LARGE_RANGES = 1_024;
 
 const READ: Statement = { name: "read", isWrite: false };
@@ -43,7 +45,7 @@ export class SharedReads {
   readonly #clock: Clock;
   /** By the end of a range, which its pages have in common: until when it is read alone. */
   readonly #largeUntil = new Map<string, number>();
-  /** Falls while values are large. */
+  /** Falls while values are large, or statements are slow. */
   #maxReads = MAX_READS;
 
   constructor(database: Database, clock: Clock) {
@@ -102,8 +104,13 @@ export class SharedReads {
   async #send(reads: readonly Read[], send: Send): Promise<Outcome<Reply<TxnResult>>[]> {
     const success = reads.map(({ request }) => bounded({ type: "txn", request }));
     const plan = planOf({ compare: [], success, failure: [] }, false);
-    const { header, body } = await send(SHARED_READ, plan.parameters);
-    this.#maxReads = body.hasMore ? Math.min(MAX_READS, 1.1 * this.#maxReads) : Math.max(2, reads.length / 2);
+    const fewer = Math.max(2, reads.length / 2);
+    const slowAt = this.#clock.now() + SLOW_MS;
+    const { header, body } = await send(SHARED_READ, plan.parameters).catch((error: unknown) => {
+      if (this.#clock.now() > slowAt) this.#maxReads = fewer;
+      throw error;
+    });
+    this.#maxReads = body.hasMore && this.#clock.now() <= slowAt ? Math.min(MAX_READS, 1.1 * this.#maxReads) : fewer;
     if (!body.hasMore) return [];
     const { responses } = txnResult(plan, body, header.revision);
     return reads.map(({ request }, at) => {

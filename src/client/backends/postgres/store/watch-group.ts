@@ -84,7 +84,7 @@ export class WatchGroup {
     const position = this.#joined.size > 0 ? this.#position : NEVER;
     const late = [...this.#joining].filter(({ nextRevision }) => nextRevision > 0 && nextRevision <= position);
     const since = late.reduce((least, { nextRevision }) => Math.min(least, nextRevision - 1), position);
-    if (this.#byRange.intervals <= MAX_RANGES) {
+    if (this.#byRange.intervals <= MAX_RANGES && !log.isPaced) {
       const ranges = this.#byRange.list();
       const [keys, ends] = [ranges.map(({ from }) => from), ranges.map(({ to }) => to as ByteString)];
       return log.byRanges(since, keys, ends);
