@@ -182,7 +182,10 @@ export interface Listener {
 
 export interface Network {
   listen(address: Address, accept: (connection: Connection) => void): Promise<Listener>;
-  /** Rejects if the connection is refused or is not established within `timeoutMs`. */
+  /**
+   * Rejects if the connection is refused or is not established within `timeoutMs`. A name lookup before that has its own
+   * `timeoutMs`. If it takes longer, the error's code is `EINPROGRESS`, and a later call uses the same lookup's result.
+   */
   connect(address: Address, timeoutMs: number): Promise<Connection>;
 }
 

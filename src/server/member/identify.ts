@@ -23,7 +23,7 @@ import {
   refuseIfOtherClusterRuns,
 } from "./bootstrap.ts";
 import { chooseEngine, formatEngineChoice, parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
-import { otherUrls, type PeerResponse, queryPeers } from "./query-peers.ts";
+import { otherUrls, type PeerResponse, queryPeers, STARTUP_LOOKUP_ATTEMPTS } from "./query-peers.ts";
 import { refuseIfRestored } from "./split/diagnosis.ts";
 import { originOf } from "./split/origin.ts";
 
@@ -82,7 +82,7 @@ async function bootstrap(options: IdentifyOptions, engines: Engines, environment
   const choice = chooseEngine(engines, options, DEFAULT_ENGINE, options.initialCluster.length);
   const engine = formatEngineChoice(choice);
   const cluster = initialClusterOf(options, engine);
-  const peers = await queryPeers(options, environment);
+  const peers = await queryPeers(options, environment, STARTUP_LOOKUP_ATTEMPTS);
   for (const peer of peers) refuseIfRestored(peer, cluster, options.dataDir);
   for (const peer of peers) {
     refuseIfBootstrapped(peer, cluster, options.dataDir);

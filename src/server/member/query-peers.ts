@@ -21,18 +21,36 @@ export interface PeerResponse extends ClusterDescription {
 const QUERY_TIMEOUT_MS = 2_000;
 
 /**
+ * The attempts of a check that a member makes only once, before it first joins its cluster. A slow lookup must not skip
+ * the check, and a name that never resolves must not prevent the start.
+ */
+export const STARTUP_LOOKUP_ATTEMPTS = 4;
+
+/**
  * Returns the cluster descriptions of the other members, longest member list first. Omits members that do not respond
  * in time or whose member list is empty.
+ * @param lookupAttempts how often to try a member while the lookup of its name is in flight
  * @throws QuorateError CONFIG naming a URL that cannot be used
  */
 export async function queryPeers(
   options: PeerQueryOptions,
   environment: Pick<Environment, "network" | "clock" | "random" | "logger">,
+  lookupAttempts = 1,
 ): Promise<PeerResponse[]> {
+  const query = async (url: string): Promise<Uint8Array> => {
+    for (let attempt = 1; ; attempt++) {
+      try {
+        return await queryCluster(environment, peerAddress(url), QUERY_TIMEOUT_MS);
+      } catch (error) {
+        if (attempt >= lookupAttempts || (error as { readonly code?: unknown }).code !== "EINPROGRESS") throw error;
+        environment.logger.warn({ url }, `waiting for the name lookup of ${url}; check the DNS servers`);
+      }
+    }
+  };
   const responses = await Promise.all(
     otherUrls(options).map(async (url) => {
       try {
-        const description = decodeDescription(await queryCluster(environment, peerAddress(url), QUERY_TIMEOUT_MS));
+        const description = decodeDescription(await query(url));
         return description && { ...description, url };
       } catch (error) {
         if (error instanceof QuorateError && error.code === "CONFIG") throw error;

@@ -5,9 +5,14 @@ import { isIP } from "node:net";
 import type { TLSSocket } from "node:tls";
 import { remoteIpOf } from "./bind.ts";
 import { dnsNamesOf } from "./certificate-path.ts";
+import { nodeClock } from "./clock.ts";
 import { addressesOf } from "./host-addresses.ts";
 import type { RevocationList } from "./revocation-list.ts";
 import { runtime } from "./runtime.ts";
+import { SharedLookups } from "./shared-lookups.ts";
+
+/** A check can take longer than the peer waits for its handshake. The peer's next connection then gets the result. */
+let sourceChecks: SharedLookups<boolean> | undefined;
 
 export interface CertificatePolicy {
   readonly revoked: RevocationList | null;
@@ -78,7 +83,9 @@ async function sourceProblem(certificate: X509Certificate, source: string): Prom
   const names = entries.flatMap((entry) => /^(?:DNS|IP Address):(.*)$/.exec(entry)?.[1] ?? []);
   if (names.length === 0 || isValidFor(certificate, source)) return null;
   const hosts = runtime() === "Deno" ? dnsNamesOf(certificate) : names.filter((name) => isIP(name) === 0);
-  if (hosts.length > 0 && (await resolvesTo(hosts, source))) return null;
+  sourceChecks ??= new SharedLookups(nodeClock);
+  const key = JSON.stringify([source, hosts]);
+  if (hosts.length > 0 && (await sourceChecks.get(key, () => resolvesTo(hosts, source)))) return null;
   return `x509: certificate is valid for ${names.join(", ")}, not ${source}; add the source address to it, or set --peer-skip-client-san-verification`;
 }
 

@@ -1,30 +1,71 @@
-/**
- * Resolves host names through the system resolver. Nothing is cached, so every connection attempt sees current records.
- */
-import dns, { type LookupAddress } from "node:dns";
+/** Resolves host names through the system resolver, with one lookup in flight for each name. */
+import dns, { type LookupAddress, type LookupOptions } from "node:dns";
 import type { LookupFunction } from "node:net";
+import { nodeClock } from "./clock.ts";
+import { SharedLookups } from "./shared-lookups.ts";
 
-/** Returns the distinct IPv4 and IPv6 addresses of a host, in the resolver's order. */
-export function addressesOf(host: string): Promise<LookupAddress[]> {
-  return new Promise((resolve, reject) => {
-    dns.lookup(host, { all: true }, (error, found) => {
-      if (error) reject(error);
-      else resolve([...new Map(found.map((entry) => [entry.address, entry])).values()]);
-    });
-  });
+/** How long a member waits for a lookup before it dials the addresses that the name had last. */
+const FALLBACK_MS = 250;
+
+type Found = readonly [addresses: string | LookupAddress[], family: number];
+
+let lookups: SharedLookups<Found> | undefined;
+
+function lookUp(host: string, options: LookupOptions): Promise<Found> {
+  lookups ??= new SharedLookups(nodeClock);
+  return lookups.get(
+    JSON.stringify([host, options]),
+    () =>
+      new Promise((resolve, reject) => {
+        dns.lookup(host, options, (error, ...found) => (error ? reject(error) : resolve(found)));
+      }),
+  );
 }
 
-/**
- * Returns a `lookup` for sockets with `autoSelectFamily` that starts at a different address on each attempt. Node tries
- * the next address only when TCP fails, so an address that accepts connections and then hangs would otherwise be chosen
- * every time.
- */
-export function rotatedLookup(attempt: number): LookupFunction {
-  return (host, _options, done) => {
-    dns.lookup(host, { all: true }, (error, addresses) => {
-      if (error) return done(error, []);
-      const first = attempt % addresses.length;
-      done(null, [...addresses.slice(first), ...addresses.slice(0, first)]);
-    });
+/** Returns the distinct IPv4 and IPv6 addresses of a host, in the resolver's order. */
+export async function addressesOf(host: string): Promise<LookupAddress[]> {
+  const [found] = await lookUp(host, { all: true });
+  return [...new Map((found as LookupAddress[]).map((entry) => [entry.address, entry])).values()];
+}
+
+/** Replaces a socket's default `lookup`. */
+export const sharedLookup: LookupFunction = (host, options, done) => {
+  lookUp(host, options).then(
+    (found) => done(null, ...found),
+    (error: Error) => done(error, []),
+  );
+};
+
+/** The addresses of another member. An outdated one is harmless, because the handshake identifies the member. */
+export class PeerAddresses {
+  #attempts = 0;
+  #last: LookupAddress[] | null = null;
+
+  /**
+   * A `lookup` for sockets with `autoSelectFamily` that starts at a different address on each attempt. Node tries the
+   * next address only when TCP fails, so an address that accepts connections and then hangs would otherwise be chosen
+   * every time.
+   */
+  readonly lookup: LookupFunction = (host, _options, done) => {
+    this.#resolve(host).then(
+      (addresses) => {
+        const first = this.#attempts++ % addresses.length;
+        done(null, [...addresses.slice(first), ...addresses.slice(0, first)]);
+      },
+      (error: Error) => done(error, []),
+    );
   };
+
+  #resolve(host: string): Promise<LookupAddress[]> {
+    return new Promise((resolve, reject) => {
+      const last = this.#last;
+      const fallback = last === null ? null : nodeClock.after(FALLBACK_MS, () => resolve(last));
+      void addressesOf(host)
+        .then((addresses) => {
+          this.#last = addresses;
+          resolve(addresses);
+        }, reject)
+        .finally(() => fallback?.cancel());
+    });
+  }
 }

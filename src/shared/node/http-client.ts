@@ -6,6 +6,7 @@ import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from "
 import { type AgentOptions, Agent as SecureAgent } from "node:https";
 import type { Scheduled } from "../../environment.ts";
 import { nodeClock } from "./clock.ts";
+import { sharedLookup } from "./host-addresses.ts";
 
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /**
@@ -65,7 +66,7 @@ export class HttpClient {
 
   /** @param options TLS settings, and `maxSockets` per server */
   constructor(options: AgentOptions = {}) {
-    const pooled = { keepAlive: true, timeout: IDLE_TIMEOUT_MS, ...options };
+    const pooled = { keepAlive: true, timeout: IDLE_TIMEOUT_MS, lookup: sharedLookup, ...options };
     this.#plain = new Agent(pooled);
     this.#secure = new SecureAgent({ ...pooled, ...NO_RESUMPTION });
   }

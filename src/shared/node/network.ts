@@ -7,7 +7,7 @@ import type { Address, Connection, Listener, Network } from "../../environment.t
 import { addressText } from "../wire/urls.ts";
 import { bind, checkedSocketPath, remoteIpOf } from "./bind.ts";
 import { type Encryption, reasonOf } from "./encryption.ts";
-import { rotatedLookup } from "./host-addresses.ts";
+import { PeerAddresses } from "./host-addresses.ts";
 import { readSocket } from "./socket-reader.ts";
 
 /** The buffers of a write up to this total size are concatenated, which is cheaper than writing them separately. */
@@ -30,8 +30,8 @@ export interface NetworkOptions {
  */
 export function networkWith(encryption: Encryption | null, { usesTls, reusePort }: NetworkOptions = {}): Network {
   const encryptionFor = (address: Address): Encryption | null => (usesTls?.(address) === false ? null : encryption);
-  /** Connection attempts so far, by `host:port`. */
-  const attempts = new Map<string, number>();
+  /** By `host:port`. */
+  const peers = new Map<string, PeerAddresses>();
   return {
     async listen(address: Address, accept: (connection: Connection) => void): Promise<Listener> {
       const open = new Set<net.Socket>();
@@ -56,19 +56,29 @@ export function networkWith(encryption: Encryption | null, { usesTls, reusePort 
     connect(address: Address, timeoutMs: number): Promise<Connection> {
       return new Promise((resolve, reject) => {
         const { host, port, path } = address;
-        const attempt = attempts.get(`${host}:${port}`) ?? 0;
-        attempts.set(`${host}:${port}`, attempt + 1);
-        const options = { noDelay: true, autoSelectFamily: true, lookup: rotatedLookup(attempt) };
+        const peer = peers.get(`${host}:${port}`) ?? new PeerAddresses();
+        peers.set(`${host}:${port}`, peer);
+        const options = { noDelay: true, autoSelectFamily: true, lookup: peer.lookup };
         const tls = encryptionFor(address);
         const secure = tls?.connect(address, options);
         const socket =
           secure ?? net.connect(path === undefined ? { ...options, host, port } : { path: checkedSocketPath(path) });
         socket.setNoDelay(true).setKeepAlive(true, keepAliveMs);
-        const timer = setTimeout(() => {
+        let isResolving = path === undefined && net.isIP(host) === 0;
+        const expire = (): void => {
+          if (isResolving) {
+            const message = `the lookup of ${host} takes more than ${timeoutMs} ms, and continues; check the DNS servers`;
+            reject(Object.assign(new Error(message), { code: "EINPROGRESS" }));
+          }
           const problem = new Error(`no response from ${addressText(address)} within ${timeoutMs} ms`);
           socket.destroy(Object.assign(problem, { code: "ETIMEDOUT" }));
-        }, timeoutMs);
-        timer.unref();
+        };
+        let timer = setTimeout(expire, timeoutMs).unref();
+        socket.once("lookup", () => {
+          isResolving = false;
+          clearTimeout(timer);
+          if (!socket.destroyed) timer = setTimeout(expire, timeoutMs).unref();
+        });
         const fail = (error: Error): void => {
           clearTimeout(timer);
           reject(tls === null ? error : new Error(reasonOf(error), { cause: error }));

@@ -4,6 +4,7 @@ import type * as Amqp from "amqplib";
 import type { Clock } from "../../../environment.ts";
 import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
 import { clientClock, nodeClock } from "../../../shared/node/clock.ts";
+import { sharedLookup } from "../../../shared/node/host-addresses.ts";
 import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { grpcSettings } from "../../connection/grpc/options.ts";
@@ -92,7 +93,7 @@ export class Dialer {
     const socket = new AbortController();
     try {
       ctx.throwIfDone();
-      const settings = { ...this.#tls, noDelay: true, signal: socket.signal };
+      const settings = { ...this.#tls, noDelay: true, lookup: sharedLookup, signal: socket.signal };
       const opening = outsideTrace(() => amqp.connect({ ...this.#login, hostname: host, port }, settings));
       opening.catch(() => undefined);
       // amqplib does not export its version. It has used native promises since 0.10.

@@ -2,7 +2,7 @@
 import type { Environment } from "../../../environment.ts";
 import type { Recovered, StorageIdentity } from "../../persistence/storage.ts";
 import type { MemberRegistry } from "../../state-machine/members.ts";
-import { queryPeers } from "../query-peers.ts";
+import { queryPeers, STARTUP_LOOKUP_ATTEMPTS } from "../query-peers.ts";
 
 /**
  * Both restores have one cluster ID, so the others accept this member and replace its state with theirs. Must finish
@@ -17,7 +17,11 @@ export async function reportRepeatedRestore(
   if (snapshot?.index !== 1 || entries.length > 0 || untrusted) return;
   const initialCluster = members.list().filter(({ id }) => id !== memberId);
   // An unusable URL is reported by its link.
-  const peers = await queryPeers({ initialCluster, initialAdvertisePeerUrls: [] }, environment).catch(() => []);
+  const peers = await queryPeers(
+    { initialCluster, initialAdvertisePeerUrls: [] },
+    environment,
+    STARTUP_LOOKUP_ATTEMPTS,
+  ).catch(() => []);
   const earlier = peers.find(
     (peer) => peer.clusterId === clusterId && peer.members.some(({ id, name }) => id === memberId && name !== ""),
   );
