@@ -12,6 +12,8 @@ import { remoteError } from "./errors.ts";
 export interface ChannelCall {
   /** Timeout in ms, counted from now. Must be above 0. */
   readonly timeoutMs: number;
+  /** @internal Up to this time, the progress of a slow transfer on the connection restarts `timeoutMs`. */
+  readonly maxTimeoutMs?: number;
   /** Aborting this signal rejects the call immediately with a `CallFailure`, whose code is unspecified. */
   readonly signal?: AbortSignal;
   /** Request headers with lowercase names, such as `authorization` and `hasleader`. */
@@ -76,6 +78,11 @@ export interface OutboundStream<Request> {
 export interface Channel {
   /** The endpoint for display, such as `127.0.0.1:2379`. */
   readonly endpoint: string;
+  /**
+   * @internal The time since a slow transfer, which delays everything else on the connection, last made progress. Use
+   * the function `sinceTransferMs`.
+   */
+  readonly sinceTransferMs?: number;
   /** Makes a unary call. Rejects with a `CallFailure`, whose status is `deadlineExceeded` after `timeoutMs`. */
   call<Request, Response>(method: Method<Request, Response>, request: Request, call: ChannelCall): Promise<Response>;
   open<Request, Response>(
@@ -96,6 +103,11 @@ export interface Channel {
    */
   onLost(handle: (reason: Error) => void): void;
   close(): void;
+}
+
+/** Returns Infinity if the channel has had no slow transfer, or cannot tell. */
+export function sinceTransferMs(channel: Channel): number {
+  return channel.sinceTransferMs ?? Infinity;
 }
 
 /** Opens channels to one endpoint. Implement it to use a custom transport. */

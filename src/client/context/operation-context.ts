@@ -57,6 +57,8 @@ export class OperationContext implements EndSignal, Disposable {
    * a timeout of its own.
    */
   isPatient: boolean;
+  /** @internal Returns the time since a request last made progress. If it is set, the timeout counts from then. */
+  sinceProgressMs: (() => number) | undefined;
   readonly #clock: Clock;
   readonly #label: string | undefined;
   readonly #timeoutMs: number;
@@ -325,6 +327,11 @@ export class OperationContext implements EndSignal, Disposable {
 
   #expireIn(ms: number): void {
     this.#timer = this.#clock.after(Math.min(ms, MAX_TIMER_MS), () => {
+      const extraMs = this.#timeoutMs - (this.sinceProgressMs?.() ?? Infinity);
+      if (extraMs >= 1) {
+        this.#deadline = this.#clock.now() + extraMs;
+        return this.#expireIn(extraMs);
+      }
       // Time remains if the timeout is longer than one timer, or if the timer fired early.
       if (this.#isRequest || this.remainingMs === 0) this.cancel(this.#timeoutError());
       else this.#expireIn(this.remainingMs);

@@ -44,10 +44,14 @@ export class GrpcChannel implements Channel {
     this.#clock = clock;
   }
 
+  get sinceTransferMs(): number {
+    return this.#client.sinceTransferMs;
+  }
+
   call<Request, Response>(
     method: Method<Request, Response>,
     request: Request,
-    { timeoutMs, signal, metadata = NO_METADATA }: ChannelCall,
+    { timeoutMs, maxTimeoutMs, signal, metadata = NO_METADATA }: ChannelCall,
   ): Promise<Response> {
     return new Promise((resolve, reject) => {
       const { endpoint } = this;
@@ -85,7 +89,7 @@ export class GrpcChannel implements Channel {
         },
       };
       try {
-        call = this.#client.call(method.path, bytes, timeoutMs, metadata, events);
+        call = this.#client.call(method.path, bytes, timeoutMs, metadata, events, maxTimeoutMs);
       } catch (error) {
         return reject(unsendable(error));
       }

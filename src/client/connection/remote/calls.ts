@@ -7,6 +7,8 @@
  *
  * A read that moves away from an unresponsive member takes the first response from either member, so that the move
  * cannot make a slow read slower.
+ *
+ * While a slow transfer makes progress on the connection, only a caller's own deadline ends an attempt.
  */
 import type { Clock, Random } from "../../../environment.ts";
 import { isError, type QuorateError } from "../../../errors.ts";
@@ -14,12 +16,12 @@ import type { ResponseHeader } from "../../../shared/wire/kv.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { Backoff } from "../backoff.ts";
-import { CallFailure } from "../channel.ts";
+import { CallFailure, type Channel, sinceTransferMs } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
 import { withQuotaRemedy } from "../no-space.ts";
 import type { Ticket } from "../overload/send-window.ts";
 import { explainOversize } from "../request-size.ts";
-import { Admission } from "./admission.ts";
+import { Admission, hasInternalTimeout } from "./admission.ts";
 import { classifyFailure } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
@@ -87,9 +89,13 @@ export class Calls {
     kind: CallKind,
     ctx: OperationContext,
   ): Promise<TimedResponse<Response>> {
-    const result = await this.attempt<Response>(kind, ctx, ({ channel }, token, timeoutMs, { signal }) =>
-      channel.call(method, request, { timeoutMs, signal, metadata: metadataOf(token, kind.needsLeader) }),
-    ).catch((error: unknown) => {
+    const result = await this.attempt<Response>(kind, ctx, ({ channel }, token, timeoutMs, { signal }) => {
+      const isInternal = hasInternalTimeout(ctx);
+      if (isInternal) followTransfers(ctx, channel);
+      const maxTimeoutMs = isInternal ? Infinity : ctx.remainingMs;
+      const metadata = metadataOf(token, kind.needsLeader);
+      return channel.call(method, request, { timeoutMs, maxTimeoutMs, signal, metadata });
+    }).catch((error: unknown) => {
       this.#options.stalls?.callFailed(error);
       throw explainOversize(error, method, request);
     });
@@ -220,6 +226,12 @@ export class Calls {
     const cause = isError(error) ? error : new Error(String(error));
     return storeErrors.outcomeUnknown(ctx.what, cause);
   }
+}
+
+/** Earlier attempts count too: a read that has moved may still be arriving, and the next member needs time to respond. */
+function followTransfers(ctx: OperationContext, channel: Channel): void {
+  const earlier = ctx.sinceProgressMs;
+  ctx.sinceProgressMs = () => Math.min(sinceTransferMs(channel), earlier?.() ?? Infinity);
 }
 
 const NEEDS_LEADER: Readonly<Record<string, string>> = { hasleader: "true" };

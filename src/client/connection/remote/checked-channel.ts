@@ -8,6 +8,7 @@ import {
   type OutboundStream,
   ProxyRefusal,
   type StreamEvents,
+  sinceTransferMs,
 } from "../channel.ts";
 import { unavailable } from "../no-response.ts";
 import { type ClusterIdentity, evidenceOfChange } from "./cluster-identity.ts";
@@ -61,6 +62,10 @@ export class CheckedChannel implements Channel {
     this.#unlisten = identity.onChange((reason) => {
       if (!this.#isObserving) this.#onLost?.(reason);
     });
+  }
+
+  get sinceTransferMs(): number {
+    return sinceTransferMs(this.#inner);
   }
 
   async call<Request, Response>(

@@ -1,13 +1,14 @@
 /**
  * Detects a frozen member, whose connection stays open. A health check is sent whenever the member has been quiet for a
- * while, and any response shows that it is running. A slow request alone therefore never makes it unresponsive.
+ * while, and any response shows that it is running. A slow request alone therefore never makes it unresponsive. Nor does a
+ * slow transfer, behind which the health check waits.
  *
  * HTTP/2 pings cannot do this, because etcd closes a connection that pings more often than every 5 s.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
 import { LIVENESS_PROBE_HEADER, livenessProbe } from "../../../shared/wire/methods.ts";
-import { CallFailure, type Channel } from "../channel.ts";
+import { CallFailure, type Channel, sinceTransferMs } from "../channel.ts";
 
 const QUIET_MS = 750;
 /** Bounds on the wait for a response, which is otherwise twice the time that the last probe took. */
@@ -66,17 +67,25 @@ export class LivenessProbe {
     const { clock, isNeeded, onChange } = this.#ports;
     this.#timer = null;
     if (this.#isClosed || !isNeeded()) return;
+    this.#hearTransfer();
     const heardAt = this.#heardAt;
     const untilQuietMs = heardAt + QUIET_MS - clock.now();
     if (untilQuietMs >= 1) return this.#after(untilQuietMs, () => this.#check());
     if (!this.#isProbing) void this.#probe();
     this.#after(this.#waitMs, () => {
+      this.#hearTransfer();
       const hasStopped = this.#heardAt === heardAt && !this.#isUnresponsive;
       this.#check();
       if (!hasStopped) return;
       this.#isUnresponsive = true;
       onChange();
     });
+  }
+
+  #hearTransfer(): void {
+    const at = this.#ports.clock.now() - sinceTransferMs(this.#channel);
+    // The margin covers the time between the two clock readings.
+    if (at > this.#heardAt + 1) this.#heardAt = at;
   }
 
   #after(ms: number, run: () => void): void {

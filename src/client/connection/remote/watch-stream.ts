@@ -21,7 +21,7 @@ import { bytesOf } from "../../../shared/wire/byte-string.ts";
 import { WatchCreateRequest_FilterType as Filter } from "../../../shared/wire/gen/etcdserverpb/watch_pb.ts";
 import type { WatchEvent, WatchResponse } from "../../../shared/wire/kv.ts";
 import { type WatchRequest, watch as watchMethod } from "../../../shared/wire/methods.ts";
-import { CallFailure, type OutboundStream } from "../channel.ts";
+import { CallFailure, type OutboundStream, sinceTransferMs } from "../channel.ts";
 import { metadataOf } from "./calls.ts";
 import type { Connected } from "./member.ts";
 import type { RemoteWatch } from "./remote-watch.ts";
@@ -325,7 +325,9 @@ export class WatchStream {
     // A create request to which the proxy does not respond blocks all later ones, even if other watches are receiving
     // events.
     const blockedAt = this.#server === "proxy" ? this.#creating[0]?.sentAt : undefined;
-    const quietMs = clock.now() - Math.min(this.#lastResponseAt, blockedAt ?? this.#lastResponseAt);
+    const waitedMs = clock.now() - Math.min(this.#lastResponseAt, blockedAt ?? this.#lastResponseAt);
+    // A large event may still be arriving, or the response to a probe may wait behind another transfer.
+    const quietMs = Math.min(waitedMs, sinceTransferMs(this.connected.channel));
     if (quietMs >= silenceMs) {
       this.#outbound.cancel();
       return this.#end(this.size === 0 ? null : silenceError(this.connected, silenceMs));

@@ -52,7 +52,9 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
   previous: ClientCall | null = null;
   next: ClientCall | null = null;
   /** The clock time in ms at which the call expires, or Infinity if it has no deadline. */
-  readonly deadline: number;
+  deadline: number;
+  readonly #timeoutMs: number;
+  readonly #latestDeadline: number;
   readonly #host: CallHost;
   readonly #events: CallEvents;
   readonly #isUnary: boolean;
@@ -63,11 +65,30 @@ export class ClientCall implements ResponseConsumer, MessageConsumer, Linked<Cli
   #encoding = "identity";
   #isEnded = false;
 
-  constructor(host: CallHost, events: CallEvents, isUnary: boolean, deadline: number) {
+  constructor(
+    host: CallHost,
+    events: CallEvents,
+    isUnary: boolean,
+    now: number,
+    timeoutMs: number,
+    maxTimeoutMs: number,
+  ) {
     this.#host = host;
     this.#events = events;
     this.#isUnary = isUnary;
-    this.deadline = deadline;
+    this.deadline = now + timeoutMs;
+    this.#timeoutMs = timeoutMs;
+    this.#latestDeadline = now + maxTimeoutMs;
+  }
+
+  get isInMessage(): boolean {
+    return this.#partial !== null;
+  }
+
+  /** Counts the timeout from `time`, if that is after the start, as far as the call's maximum allows. */
+  restartTimeout(time: number): void {
+    const deadline = Math.min(time + this.#timeoutMs, this.#latestDeadline);
+    if (deadline > this.deadline) this.deadline = deadline;
   }
 
   /** Attaches the call's stream. Called once, right after construction. */

@@ -49,6 +49,7 @@ import { ClientStream, type ResponseConsumer, STREAM_WINDOW, type StreamFault } 
 import { ClientStreams } from "./client-streams.ts";
 import { RequestFraming } from "./request-framing.ts";
 import { type ResponseHead, readResponseHead } from "./response-headers.ts";
+import type { SlowTransfers } from "./slow-transfers.ts";
 
 /**
  * The connection's receive window, in bytes. It is replenished as data arrives, so one size serves any number of
@@ -68,6 +69,7 @@ export interface ClientConnectionContext {
 
 /** The callbacks through which a connection reports its state. */
 export interface ClientConnectionEvents {
+  readonly transfers?: SlowTransfers;
   /** Called once, when the server's first SETTINGS frame shows that it speaks HTTP/2. */
   onReady(): void;
   /** Called whenever bytes arrive from the server. */
@@ -99,6 +101,8 @@ export class ClientConnection {
   /** The remaining connection-level receive window, in bytes. */
   #receiveWindow = CONNECTION_WINDOW;
   #isReading = false;
+  /** The receiver of the last DATA frame, if that ended in the middle of a message. */
+  #receiving: ResponseConsumer | null = null;
   #isFlushScheduled = false;
   #isControlFlushScheduled = false;
 
@@ -200,6 +204,7 @@ export class ClientConnection {
       this.#fail(error);
     }
     this.#isReading = false;
+    this.#events.transfers?.chunkRead(this.#reader.isInFrame || this.#receiving?.isInMessage === true);
     if (this.#sender.hasStreams) this.flush();
   }
 
@@ -304,6 +309,7 @@ export class ClientConnection {
       return this.#failMalformed(stream, ErrorCode.flowControlError, "DATA exceeds the flow-control window");
     }
     if (to > from) stream.consumer.received(bytes, from, to);
+    this.#receiving = stream.consumer.isInMessage === true ? stream.consumer : null;
     if (stream.isClosed) return;
     if ((flags & Flag.endStream) !== 0) this.#finish(stream, null);
     else stream.replenish();
@@ -374,6 +380,7 @@ export class ClientConnection {
   }
 
   #onWindowUpdate(id: number, increment: number): void {
+    if (this.#streams.size > 0) this.#events.transfers?.windowUpdated(increment);
     if (id === 0) {
       if (increment === 0) throw protocolError("WINDOW_UPDATE with an increment of 0");
       if (this.#sender.window + increment > MAX_WINDOW_SIZE) throw windowTooLarge("the connection");
@@ -444,6 +451,7 @@ export class ClientConnection {
     // The rest of the request is no longer needed. Reset the stream, so that the server does not wait for it.
     if (!stream.localEnded) this.#sendControl(resetStreamFrame(stream.id, ErrorCode.noError));
     this.#close(stream, false);
+    this.#events.transfers?.responseEnded();
     stream.consumer.ended(last);
   }
 

@@ -33,6 +33,8 @@ export interface StreamFault {
 
 /** Receives a response. Unless the stream is cancelled, the last method to be called is either `ended` or `failed`. */
 export interface ResponseConsumer {
+  /** Whether the bytes received so far end in the middle of a message. */
+  readonly isInMessage?: boolean;
   /** Receives the response headers, which precede the messages. */
   head(head: ResponseHead): void;
   /** Receives the body bytes from `from` up to `to`. The consumer may retain them. */

@@ -6,16 +6,19 @@ import type { Clock, Scheduled } from "../../../environment.ts";
 import { MAX_TIMER_MS } from "../../arguments/times.ts";
 import type { LinkedQueue } from "../http2/linked-queue.ts";
 import type { ClientCall } from "./client-call.ts";
+import type { SlowTransfers } from "./slow-transfers.ts";
 
 export class Deadlines {
   readonly #clock: Clock;
   readonly #open: LinkedQueue<ClientCall>;
+  readonly #transfers: SlowTransfers;
   #timer: Scheduled | null = null;
   /** The clock time in ms at which the timer fires. It is never later than the earliest deadline. */
   #firesAt = Number.POSITIVE_INFINITY;
 
   /** @param open the calls in flight */
-  constructor(clock: Clock, open: LinkedQueue<ClientCall>) {
+  constructor(clock: Clock, open: LinkedQueue<ClientCall>, transfers: SlowTransfers) {
+    this.#transfers = transfers;
     this.#clock = clock;
     this.#open = open;
   }
@@ -45,6 +48,7 @@ export class Deadlines {
     const overdue: ClientCall[] = [];
     let first = Number.POSITIVE_INFINITY;
     for (let call = this.#open.first; call !== null; call = call.next) {
+      call.restartTimeout(this.#transfers.progressAt);
       if (call.deadline <= now) overdue.push(call);
       else first = Math.min(first, call.deadline);
     }

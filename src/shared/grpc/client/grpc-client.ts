@@ -21,6 +21,7 @@ import { ClientConnection, type ClientConnectionContext } from "./client-connect
 import { Deadlines } from "./deadlines.ts";
 import { Keepalive } from "./keepalive.ts";
 import { type Metadata, RequestBlocks } from "./request-blocks.ts";
+import { SlowTransfers } from "./slow-transfers.ts";
 
 export interface GrpcClientOptions {
   readonly clock: Clock;
@@ -52,6 +53,7 @@ export class GrpcClient implements CallHost {
   readonly #onBusyChange: (isBusy: boolean) => void;
   readonly #blocks: RequestBlocks;
   readonly #openCalls = new LinkedQueue<ClientCall>();
+  readonly #transfers: SlowTransfers;
   readonly #deadlines: Deadlines;
   readonly #keepalive: Keepalive;
   readonly #connection: ClientConnection;
@@ -72,7 +74,8 @@ export class GrpcClient implements CallHost {
     this.#clock = clock;
     this.#onBusyChange = onBusyChange;
     this.#blocks = new RequestBlocks(scheme, authority);
-    this.#deadlines = new Deadlines(clock, this.#openCalls);
+    this.#transfers = new SlowTransfers(clock);
+    this.#deadlines = new Deadlines(clock, this.#openCalls, this.#transfers);
     const { keepaliveTimeMs: timeMs, keepaliveTimeoutMs: timeoutMs } = options;
     this.#keepalive = new Keepalive({
       clock,
@@ -83,6 +86,7 @@ export class GrpcClient implements CallHost {
       onTimeout: () => this.close(new Error(`the connection is dead: no response to a ping within ${timeoutMs} ms`)),
     });
     this.#connection = new ClientConnection(connection, context, {
+      transfers: this.#transfers,
       onReady,
       onActivity: () => this.#keepalive.recordActivity(),
       onShutdown,
@@ -98,13 +102,26 @@ export class GrpcClient implements CallHost {
     return this.#connection.reason;
   }
 
+  /** The time since a slow transfer last made progress, or Infinity if there has been none. */
+  get sinceTransferMs(): number {
+    return this.#clock.now() - this.#transfers.progressAt;
+  }
+
   /**
    * Starts a unary call. Call it only while `reason` is null.
    * @param timeoutMs the time until the deadline, which must be positive
+   * @param maxTimeoutMs up to this time, the progress of a slow transfer restarts the timeout
    * @throws QuorateError INVALID_ARGUMENT for metadata that cannot be sent
    */
-  call(path: string, request: Uint8Array, timeoutMs: number, metadata: Metadata, events: CallEvents): ClientCall {
-    return this.#startCall(path, request, timeoutMs, metadata, events, true);
+  call(
+    path: string,
+    request: Uint8Array,
+    timeoutMs: number,
+    metadata: Metadata,
+    events: CallEvents,
+    maxTimeoutMs: number = timeoutMs,
+  ): ClientCall {
+    return this.#startCall(path, request, timeoutMs, metadata, events, true, Math.max(timeoutMs, maxTimeoutMs));
   }
 
   /**
@@ -143,10 +160,11 @@ export class GrpcClient implements CallHost {
     metadata: Metadata,
     events: CallEvents,
     isUnary: boolean,
+    maxTimeoutMs: number = timeoutMs,
   ): ClientCall {
-    const block = this.#blocks.blockOf(path, timeoutMs, metadata);
+    const block = this.#blocks.blockOf(path, maxTimeoutMs, metadata);
     const now = this.#clock.now();
-    const call = new ClientCall(this, events, isUnary, now + timeoutMs);
+    const call = new ClientCall(this, events, isUnary, now, timeoutMs, maxTimeoutMs);
     if (this.#openCalls.isEmpty) {
       this.#onBusyChange(true);
       this.#keepalive.start();

@@ -26,6 +26,7 @@ import {
 import type { FlushScheduler } from "./flush-scheduler.ts";
 import { FrameReader } from "./frame-reader.ts";
 import {
+  BULK_BYTES,
   DEFAULT_WINDOW,
   ErrorCode,
   Flag,
@@ -56,6 +57,8 @@ import { Streams } from "./streams.ts";
  * streams.
  */
 const CONNECTION_WINDOW = 8 << 20;
+/** While large requests arrive, the window is also replenished this often, which shows the client their progress. */
+const UPLOAD_PROGRESS_MS = 250;
 /** A buffer increase below this size is not checked against the server-wide `Limits.maxTotalUnfinishedBytes`. */
 const LARGE_REQUEST_BYTES = 16 * 1024;
 const GUARANTEED_SHARE = 1 / 128;
@@ -89,6 +92,7 @@ export class Http2Connection<Head extends RequestHead> {
   /** This connection's pending work in the fair queue. */
   readonly flow: Flow;
   readonly #peer: CallPeer;
+  readonly #clock: Clock;
   readonly #limits: Limits;
   readonly #service: StreamService<Head>;
   readonly #flushScheduler: FlushScheduler;
@@ -106,6 +110,7 @@ export class Http2Connection<Head extends RequestHead> {
   #streamWindow = DEFAULT_WINDOW;
   /** The remaining connection-level receive window, in bytes. */
   #receiveWindow = DEFAULT_WINDOW;
+  #replenishedAt: number;
   /** The memory held by requests whose streams are still open. */
   #bufferedBytes = 0;
   /** The number of consecutive messages rejected because too much output was already queued. */
@@ -117,6 +122,8 @@ export class Http2Connection<Head extends RequestHead> {
   constructor(connection: Connection, peer: CallPeer, context: ConnectionContext<Head>, onClosed: () => void) {
     const { clock, limits, service } = context;
     this.#peer = peer;
+    this.#clock = clock;
+    this.#replenishedAt = clock.now();
     this.#limits = limits;
     this.#service = service;
     this.#flushScheduler = context.flushScheduler;
@@ -276,7 +283,9 @@ export class Http2Connection<Head extends RequestHead> {
     // The window is replenished once half of it is used. A frame is far smaller than the other half, so the window
     // never runs out.
     this.#receiveWindow -= length;
-    if (this.#receiveWindow < CONNECTION_WINDOW / 2) {
+    const isProgressDue = length >= BULK_BYTES && this.#clock.now() - this.#replenishedAt >= UPLOAD_PROGRESS_MS;
+    if (isProgressDue || this.#receiveWindow < CONNECTION_WINDOW / 2) {
+      this.#replenishedAt = this.#clock.now();
       this.#sendControl(windowUpdateFrame(0, CONNECTION_WINDOW - this.#receiveWindow));
       this.#receiveWindow = CONNECTION_WINDOW;
     }

@@ -33,6 +33,11 @@ export class FrameReader {
     this.#preface = preface;
   }
 
+  /** Whether the last chunk ended in the middle of a frame. */
+  get isInFrame(): boolean {
+    return this.#partial !== null;
+  }
+
   /** @throws ConnectionError for an invalid preface or an oversized frame. Errors from the handler propagate. */
   feed(chunk: Uint8Array): void {
     const end = chunk.length;

@@ -161,3 +161,6 @@ export function goAwayFrame(lastStream: number, code: ErrorCode, text: string): 
   payload.set(debug, 8);
   return frame(FrameType.goAway, Flag.none, 0, payload);
 }
+
+/** A DATA frame or a window update of at least this size may belong to a transfer that takes long on a thin link. */
+export const BULK_BYTES = 4_096;
