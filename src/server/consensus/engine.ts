@@ -176,6 +176,11 @@ export type Input =
   | { readonly type: "snapshotSent"; readonly to: MemberId; readonly index: number; readonly ok: boolean }
   /** The connection to a peer broke or was refused, which suggests that its process has died. */
   | { readonly type: "linkLost"; readonly peer: MemberId }
+  /**
+   * A large frame from the peer ("in") or to it ("out") is arriving, and messages may be waiting behind it. This only
+   * postpones timeouts: it confirms no read and extends no lease.
+   */
+  | { readonly type: "frameProgress"; readonly peer: MemberId; readonly direction: "in" | "out" }
   /** A connection to a peer was established. */
   | { readonly type: "linkUp"; readonly peer: MemberId };
 

@@ -196,10 +196,12 @@ async function build(
     advertisedAddresses: options.initialAdvertisePeerUrls.map(peerAddress),
     otherAddresses: otherUrls(options).map(peerAddress),
     limits: { maxFrameBytes: Math.max(MIN_FRAME_LIMIT_BYTES, 4 * (options.maxRequestBytes ?? 0)), ...tuning.links },
+    receiptIntervalMs: (options.heartbeatMs ?? 100) / 2,
     describe: () => encodeDescription(describe()),
     isRemoved: (id) => replica?.keyspace.members.wasRemoved(id) ?? keyspace.members.wasRemoved(id),
     events: {
       frame: (from, _group, kind, payload) => replica?.frame(from, kind, payload),
+      frameProgress: (peer, direction) => replica?.frameProgress(peer, direction),
       linkUp: (peer) => replica?.linkUp(peer),
       linkLost: (peer) => replica?.linkLost(peer),
       conflict: () => splitDetector.check(),

@@ -24,6 +24,8 @@ export interface AcceptorEvents {
   /** Returns the cluster description that is sent in response to a cluster query from a non-member. */
   describe(): Uint8Array;
   frame(peer: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
+  readonly framePart: InboundEvents["framePart"];
+  readonly receipt: InboundEvents["receipt"];
   /** Called whenever a connection from the peer is accepted, with the addresses that the peer advertised. */
   connected(peer: MemberId, addresses: readonly Address[]): void;
   /** Called when the peer's current connection closes without being replaced. */
@@ -118,6 +120,8 @@ export class Acceptor {
     describe: () => this.#events.describe(),
     up: (inbound, hello) => this.#register(inbound, hello),
     frame: (peer, group, kind, payload) => this.#events.frame(peer, group, kind, payload),
+    framePart: (peer, sequence) => this.#events.framePart(peer, sequence),
+    receipt: (peer) => this.#events.receipt(peer),
     closed: (inbound) => this.#forget(inbound),
   };
 

@@ -18,7 +18,8 @@ export const FRAME_HEADER_BYTES = 20;
 const CHECKED_BYTES = 16;
 
 /**
- * Keepalive frames, which the transport handles itself and which belong to no group. A ping may carry a bootstrap ID.
+ * Keepalive frames, which the transport handles itself and which belong to no group. A ping may carry a bootstrap ID
+ * or a receipt (frame-progress.ts).
  */
 export const PING = 254;
 export const PONG = 255;
@@ -99,6 +100,16 @@ export class FrameReader {
     this.#maxFrameBytes = maxFrameBytes;
     this.#checksum = checksum;
     this.#deliver = deliver;
+  }
+
+  /** The payload size of the frame that has partly arrived, or 0 if there is none. */
+  get incompleteBytes(): number {
+    return this.#payload.length;
+  }
+
+  /** The sequence number of the next frame to be delivered. */
+  get sequence(): number {
+    return this.#sequence;
   }
 
   /** Stops delivering frames, including any that remain in the current chunk. */

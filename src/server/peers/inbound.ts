@@ -11,6 +11,7 @@ import type { Connection, GroupId, MemberId, Scheduled } from "../../environment
 import { encodeClusterDescription, isClusterQuery } from "./cluster-query.ts";
 import type { TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING, PONG } from "./frame.ts";
+import { LARGE_FRAME_BYTES, RECEIPT } from "./frame-progress.ts";
 import {
   bootstrapConflict,
   decodeBootstrapId,
@@ -54,6 +55,10 @@ export interface InboundEvents {
   /** Called when the handshake has succeeded, before any frame is delivered. */
   up(inbound: Inbound, hello: Hello): void;
   frame(peer: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
+  /** Called when a part of the large frame `sequence` has arrived. Returns true if a receipt was sent. */
+  framePart(peer: MemberId, sequence: number): boolean;
+  /** Called when the peer reports that it is receiving a large frame. */
+  receipt(peer: MemberId): void;
   /** Called when the connection ends in any state, unless it was ended by `close`. */
   closed(inbound: Inbound): void;
 }
@@ -117,7 +122,7 @@ export class Inbound {
   tick(): void {
     const state = this.#state;
     if (state.type !== "up") return;
-    const { limits, checksum } = this.#context;
+    const { limits } = this.#context;
     if (!state.received) {
       state.silentIntervals++;
       if (state.silentIntervals >= limits.maxMissedPings) {
@@ -127,6 +132,13 @@ export class Inbound {
     }
     state.received = false;
     state.silentIntervals = 0;
+    this.#sendPong();
+  }
+
+  #sendPong(): void {
+    const state = this.#state;
+    if (state.type !== "up") return;
+    const { checksum } = this.#context;
     if (this.#connection.write([]) > MAX_BUFFERED_PONG_BYTES) return;
     this.#connection.write([frameHeader(PONG, 0, state.sequence, [], 0, checksum)]);
     state.sequence = (state.sequence + 1) >>> 0;
@@ -176,6 +188,10 @@ export class Inbound {
     this.#peerBootstrapId = hello.bootstrapId ?? 0n;
     const reader = new FrameReader(limits.maxFrameBytes, checksum, (kind, group, payload) => {
       if (kind !== PING) return this.#events.frame(peer, group, kind as FrameKind, payload);
+      if (payload.length === RECEIPT.length) {
+        this.#sendPong();
+        return this.#events.receipt(peer);
+      }
       this.#peerBootstrapId = decodeBootstrapId(payload) ?? this.#peerBootstrapId;
       this.checkBootstrapId();
     });
@@ -190,6 +206,9 @@ export class Inbound {
     state.received = true;
     const problem = state.reader.push(chunk, borrowed);
     if (problem !== null) this.#end(`it sent ${problem}`);
+    if (state.reader.incompleteBytes < LARGE_FRAME_BYTES) return;
+    // The peer's own receipts wait behind this frame, so it gets its pongs without them.
+    if (this.#events.framePart(state.peer, state.reader.sequence)) this.#sendPong();
   }
 
   #deadline(reason: string): Scheduled {

@@ -9,6 +9,7 @@ import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { addressText } from "../../shared/wire/urls.ts";
 import type { LinkTraffic, TransportContext } from "./context.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING, PONG } from "./frame.ts";
+import { FrameProgress, RECEIPT } from "./frame-progress.ts";
 import {
   decodeHandshakeResponse,
   encodeBootstrapId,
@@ -58,6 +59,8 @@ interface UpState {
   sent: boolean;
   received: boolean;
   silentIntervals: number;
+  /** The large frame that the peer is sending on its own connection. */
+  readonly incoming: FrameProgress;
 }
 
 /** The peer that a link connects to. */
@@ -74,6 +77,8 @@ export interface LinkEvents {
   removed(by: MemberId): void;
   /** See `TransportEvents.conflict`. */
   conflict(): void;
+  /** A large frame is arriving from the peer, which appears to be running. */
+  receiving(peer: MemberId): void;
 }
 
 /**
@@ -185,6 +190,22 @@ export class Link {
     }
     state.received = false;
     state.sent = false;
+  }
+
+  /** Sends a receipt for a part of the peer's frame `sequence`, at most once per interval. Returns true if it did. */
+  sendReceipt(sequence: number, intervalMs: number): boolean {
+    const state = this.#state;
+    const now = this.#context.clock.now();
+    if (state.type !== "up" || !state.incoming.recordPart(sequence, now, intervalMs)) return false;
+    if (!this.#hasCapacity(state, RECEIPT.length, false)) return false;
+    this.#queue(state, PING, 0, [RECEIPT], RECEIPT.length);
+    this.flush();
+    if (state.incoming.isPongOverdue(now)) return true;
+    // The pongs may be behind this frame in a queue of the network, where a new handshake would have to wait too.
+    const { pingIntervalMs, maxMissedPings } = this.#context.limits;
+    if (now - state.incoming.startedAt >= (pingIntervalMs * maxMissedPings) / 2) state.received = true;
+    this.#events.receiving(this.#peer.id);
+    return true;
   }
 
   /**
@@ -364,6 +385,7 @@ export class Link {
       sent: true,
       received: true,
       silentIntervals: 0,
+      incoming: new FrameProgress(),
     };
     this.#state = state;
     let unexpectedKind: number | null = null;
@@ -373,6 +395,7 @@ export class Link {
     });
     return (chunk) => {
       state.received = true;
+      state.incoming.recordPong(this.#context.clock.now());
       let problem = reader.push(chunk);
       if (unexpectedKind !== null) problem ??= `a frame of kind ${unexpectedKind} on a send-only connection`;
       if (problem !== null) this.#fail(this.#lost(`the peer sent ${problem}`));

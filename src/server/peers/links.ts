@@ -45,6 +45,8 @@ export interface TransportOptions {
   /** Returns the cluster description for `queryCluster`. Default: an empty description. */
   readonly describe?: () => Uint8Array;
   readonly limits?: Partial<TransportLimits>;
+  /** The shortest interval between receipts for large frames (`frame-progress.ts`). Default: none are sent. */
+  readonly receiptIntervalMs?: number;
   /** CRC-32 implementation. Default: the portable `crc32` in `checksum.ts`. Node's `zlib.crc32` is faster. */
   readonly checksum?: Checksum;
 }
@@ -198,11 +200,18 @@ class Links implements PeerTransport {
   readonly #linkEvents: LinkEvents = {
     up: (peer) => this.#events.linkUp(peer),
     lost: (peer, reason) => this.#events.linkLost(peer, reason),
+    receiving: (peer) => this.#events.frameProgress?.(peer, "in"),
     conflict: () => this.#events.conflict?.(),
     removed: (by) => this.#events.removed?.(by),
   };
 
-  #acceptorEvents({ describe, isRemoved, refusesFormat1, events }: TransportOptions): AcceptorEvents {
+  #acceptorEvents({
+    describe,
+    isRemoved,
+    refusesFormat1,
+    events,
+    receiptIntervalMs,
+  }: TransportOptions): AcceptorEvents {
     return {
       isListed: (peer) => this.#listed.has(peer),
       isRemoved: isRemoved ?? (() => false),
@@ -216,6 +225,9 @@ class Links implements PeerTransport {
         }
         events.frame(peer, group, kind, payload);
       },
+      framePart: (peer, sequence) =>
+        receiptIntervalMs !== undefined && this.#links.get(peer)?.sendReceipt(sequence, receiptIntervalMs) === true,
+      receipt: (peer) => events.frameProgress?.(peer, "out"),
       connected: (peer, addresses) => this.#onPeerConnected(peer, addresses),
       disconnected: (peer) => this.#onInboundChanged(peer),
     };

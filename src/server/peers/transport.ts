@@ -40,6 +40,8 @@ export interface TransportIdentity {
 
 export interface TransportEvents {
   frame(from: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
+  /** Called repeatedly while a large frame from the peer ("in") or to it ("out") is arriving, and the peer is running. */
+  frameProgress?(peer: MemberId, direction: "in" | "out"): void;
   /** Called when the link to the peer is up and can carry frames. */
   linkUp(peer: MemberId): void;
   /**

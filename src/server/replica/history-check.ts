@@ -83,13 +83,17 @@ export class HistoryCheck {
 
   /** Returns true if the frame is a report, or must be dropped because its sender conflicts with this member. */
   consumes(from: MemberId, kind: FrameKind, payload: Uint8Array): boolean {
-    const link = this.#links.get(from);
     const report = kind === FrameKind.response ? decodeNotification(Operation.history, payload) : null;
-    if (report === null) return link !== undefined && conflictOf(link) !== 0;
+    if (report === null) return this.conflictsWith(from);
     const { marks, conflict, excludes, bootstrapId } = report as Record<keyof Report, unknown>;
     if (isMarkList(marks) && typeof conflict === "number")
       this.#receive(this.#linkTo(from), { marks, conflict, excludes, bootstrapId });
     return true;
+  }
+
+  conflictsWith(peer: MemberId): boolean {
+    const link = this.#links.get(peer);
+    return link !== undefined && conflictOf(link) !== 0;
   }
 
   #linkTo(peer: MemberId): Link {

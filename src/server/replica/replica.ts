@@ -276,6 +276,12 @@ export class GroupReplica implements Replica {
     }
   }
 
+  frameProgress(peer: MemberId, direction: "in" | "out"): void {
+    if (this.#stopped || this.#history.conflictsWith(peer)) return;
+    if (direction === "out") this.#snapshots.receipt(peer);
+    this.#step({ type: "frameProgress", peer, direction });
+  }
+
   linkUp(peer: MemberId): void {
     if (this.#stopped) return;
     this.#history.linkUp(peer);

@@ -169,6 +169,12 @@ export class SnapshotSender {
     this.#pump(transfer);
   }
 
+  /** Restarts the timeouts, because the peer has received a part of a chunk, or of a frame that precedes it. */
+  receipt(peer: MemberId): void {
+    const transfer = this.#transfers.get(peer);
+    if (transfer !== undefined) transfer.progressAt = this.#clock.now();
+  }
+
   linkUp(peer: MemberId): void {
     const transfer = this.#transfers.get(peer);
     if (transfer === undefined) return;

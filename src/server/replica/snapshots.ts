@@ -49,6 +49,8 @@ export class Snapshots {
   #isSnapshotRequested = false;
   /** Peers that are waiting for a snapshot to be taken, with the minimum index that each needs. */
   readonly #waiting = new Map<MemberId, number>();
+  /** When each peer last reported that it is receiving a large frame, during which it cannot respond. */
+  readonly #receiptAt = new Map<MemberId, number>();
 
   constructor(options: ReplicaOptions, ports: SnapshotPorts) {
     const { environment, storage, transport, group } = options;
@@ -106,6 +108,11 @@ export class Snapshots {
   ack(from: MemberId, payload: Uint8Array): void {
     const ack = decodeAck(payload);
     if (ack !== null) this.#sender.ack(from, ack);
+  }
+
+  receipt(peer: MemberId): void {
+    this.#receiptAt.set(peer, this.#options.environment.clock.now());
+    this.#sender.receipt(peer);
   }
 
   linkUp(peer: MemberId): void {
@@ -229,7 +236,11 @@ export class Snapshots {
   #minPeerIndex(): number {
     const { firstIndex, peers } = this.#ports.status();
     const reached = new Map(this.#sender.sending());
-    for (const [id, { active, state, match }] of peers) if (active && state === "replicate") reached.set(id, match);
+    const { environment, snapshotResendMs } = this.#options;
+    for (const [id, at] of this.#receiptAt)
+      if (at < environment.clock.now() - snapshotResendMs) this.#receiptAt.delete(id);
+    for (const [id, { active, state, match }] of peers)
+      if ((active || this.#receiptAt.has(id)) && state === "replicate") reached.set(id, match);
     // A peer that needs an entry that was already dropped gets another snapshot anyway.
     return Math.min(...[...reached.values()].filter((index) => index + 1 >= firstIndex));
   }

@@ -21,6 +21,7 @@ import { formatId } from "./format-id.ts";
 import type { BasePreviousState } from "./invariants.ts";
 import { onCompact, onTrim } from "./log-updates.ts";
 import { onPeerWaiting, onWatchers } from "./pacing.ts";
+import { recordTraffic } from "./peer-health.ts";
 import { expireForwardedReads, forwardReads, onRead } from "./reads.ts";
 import { type ValidChange, validateChange } from "./reconfiguration.ts";
 import { type BaseLeadership, type EngineState, isOnlyVoter, leaderHint } from "./state.ts";
@@ -47,6 +48,8 @@ export interface Protocol<S, L, B> {
   onSnapshotSent(s: S, to: MemberId, index: number, ok: boolean): void;
   onLinkLost(s: S, peer: MemberId): void;
   onLinkUp(s: S, peer: MemberId): void;
+  /** Handles the `frameProgress` input while `s.leadership` is null. */
+  onFrameProgress(s: S, peer: MemberId, direction: "in" | "out"): void;
   /** Schedules an election in about `delayMs`, because `s.silence` suspects the leader. */
   onLeaderSuspected(s: S, delayMs: number): void;
 
@@ -170,7 +173,11 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
         return this.#onReconfigure(input.id, input.change, input.context);
       case "read":
         return onRead(s, input.id);
+      case "frameProgress":
+        if (s.leadership !== null) return recordTraffic(s, input.peer);
+        return protocol.onFrameProgress(s, input.peer, input.direction);
       case "peerWaiting":
+        recordTraffic(s, input.peer);
         return onPeerWaiting(s, input.peer, s.log.lastIndex);
       case "watchers":
         return onWatchers(s, input.peer, input.present);

@@ -56,7 +56,13 @@ export function recordTrust(s: EngineState, leadership: BaseLeadership, p: BaseP
   p.untrusted = untrusted;
 }
 
-/** Whether a quorum responded within the last election timeout. Untrusted peers do not count. */
+/** Records, on a leader, that the peer is running but that its responses may be waiting behind other data. */
+export function recordTraffic(s: EngineState, peer: MemberId): void {
+  const p = s.leadership?.progress.get(peer);
+  if (p !== undefined) p.lastTrafficAt = s.now;
+}
+
+/** Whether a quorum responded or transferred data within the last election timeout. Untrusted peers do not count. */
 export function isQuorumActive(s: EngineState, leadership: BaseLeadership): boolean {
   return s.hasCommitQuorum((id) => id === s.id || isRecentlyActive(s, leadership.progress.get(id)));
 }
@@ -76,5 +82,6 @@ export function isBlockedByStalledPeers(s: EngineState, leadership: BaseLeadersh
 }
 
 function isRecentlyActive(s: EngineState, p: BaseProgress | undefined): boolean {
-  return p !== undefined && !p.untrusted && p.lastResponseAt >= s.now - s.timeoutFactor * s.options.electionTimeoutMs;
+  if (p === undefined || p.untrusted) return false;
+  return Math.max(p.lastResponseAt, p.lastTrafficAt) >= s.now - s.timeoutFactor * s.options.electionTimeoutMs;
 }

@@ -9,6 +9,9 @@ import { RoundTrip } from "./round-trip.ts";
 /** The number of full-size messages that a peer is sent in one burst (see `burstLimit`). */
 const BURST_MESSAGES = 4;
 
+/** A message of this size is not repeated merely because its response is late: copies would congest a slow link. */
+export const LARGE_MESSAGE_BYTES = 4096;
+
 /** The conditions under which a peer that may have lost acknowledged entries is trusted again. */
 export interface Recovery {
   /** The first heartbeat round after the peer reported the possible loss. A quorum without the peer must confirm it. */
@@ -62,6 +65,8 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   eagerUntil: number = Number.NEGATIVE_INFINITY;
   /** Time of the peer's last response, in ms. Initially the time at which this record was created. */
   lastResponseAt: number;
+  /** When data that can delay the peer's responses last arrived, in either direction. Used only by check-quorum. */
+  lastTrafficAt: number = Number.NEGATIVE_INFINITY;
   /** The peer's incarnation, or 0 if not known yet. */
   incarnation = 0;
   /** The replication session number. Responses echo it, so that stale ones can be recognized. */

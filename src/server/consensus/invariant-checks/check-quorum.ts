@@ -35,6 +35,8 @@ export class CheckQuorum implements Property {
     const { status, runningMs } = member;
     if (status.role !== "leader") return;
     if (input.type === "message") this.#contactOf(member).lastMessageAt.set(input.from, runningMs);
+    else if (input.type === "frameProgress" || input.type === "peerWaiting")
+      this.#contactOf(member).lastMessageAt.set(input.peer, runningMs);
     else if (input.type === "tick") this.#check(member, this.#contactOf(member));
   }
 

@@ -73,6 +73,8 @@ export class Candidacy {
   readonly refused: Set<MemberId> = new Set();
   /** The complete promises, by acceptor. This member's own promise is not included. */
   readonly reports: Map<MemberId, PromiseReport> = new Map();
+  /** When a large frame to or from each acceptor last made progress. It is the promise, or delays it. */
+  readonly trafficAt: Map<MemberId, number> = new Map();
   readonly #partialPromises = new Map<MemberId, PartialPromise>();
 
   constructor(setup: { firstSlot: number; transfer: boolean; promiseWrite: number; resendAt: number }) {
@@ -83,10 +85,12 @@ export class Candidacy {
   }
 
   /**
-   * Whether a multi-part promise is still arriving: its latest part came within the last `timeoutMs`, or within twice
-   * the longest interval between its parts.
+   * Whether a promise is still arriving: it made progress within the last `timeoutMs`, or its latest part came within
+   * twice the longest interval between its parts.
    */
   isReceivingPromise(from: MemberId, now: number, timeoutMs: number): boolean {
+    const isAwaited = !this.reports.has(from) && !this.refused.has(from);
+    if (isAwaited && now - (this.trafficAt.get(from) ?? Number.NEGATIVE_INFINITY) < timeoutMs) return true;
     const partial = this.#partialPromises.get(from);
     return partial !== undefined && now - partial.lastPartAt < Math.max(timeoutMs, 2 * partial.maxIntervalMs);
   }

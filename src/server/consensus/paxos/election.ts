@@ -18,6 +18,7 @@ import {
   hasPrecedence,
   isBlockedByLease,
   isBoundToLeader,
+  isExchangingWithProposer,
   isReceivingPromise,
   maxEarlyAttempts,
   rejectLaggingCandidate,
@@ -26,7 +27,7 @@ import {
 import type { Envelope } from "./messages.ts";
 import { resendPrepare, startElection } from "./proposer.ts";
 import { hasPhase1Quorum, isPhase1QuorumPossible } from "./quorums.ts";
-import { becomeFollower, resetElectionTimeout, setLeader } from "./role.ts";
+import { becomeFollower, onLeaderMessage, resetElectionTimeout, setLeader } from "./role.ts";
 import type { PaxosState } from "./state.ts";
 
 /**
@@ -34,6 +35,7 @@ import type { PaxosState } from "./state.ts";
  * that is still waiting for promises resends its prepare instead.
  */
 export function tickElection(s: PaxosState): void {
+  if (isExchangingWithProposer(s)) return;
   const isEarlyElectionDue = s.earlyElectionAt !== null && s.now >= s.earlyElectionAt && !isUncontested(s);
   if ((!isEarlyElectionDue && s.now < s.electionDeadline) || isReceivingPromise(s)) {
     if (s.candidacy !== null) resendPrepare(s, s.candidacy);
@@ -74,6 +76,18 @@ export function onLeaderLinkLost(s: PaxosState): void {
   scheduleEarlyElection(s, 0);
 }
 
+/** Postpones elections while a large frame delays the leader's heartbeats or phase 1. */
+export function onFrameProgress(s: PaxosState, peer: MemberId, direction: "in" | "out"): void {
+  if (s.candidacy !== null) {
+    s.candidacy.trafficAt.set(peer, s.now);
+  } else if (peer === s.leader) {
+    if (direction === "in" && !s.leaderLinkLost) onLeaderMessage(s, peer, s.round);
+  } else if (peer === s.proposer && s.leader === 0n && s.role === "follower") {
+    s.proposerTrafficAt = s.now;
+    s.electionDeadline = s.now + s.electionTimeoutMs;
+  }
+}
+
 function startPreVote(s: PaxosState): void {
   // Forget the leader. Otherwise members that all still follow a dead leader would reject each other forever
   // (etcd#8334).
@@ -112,7 +126,8 @@ export function onPreVote(s: PaxosState, from: MemberId, envelope: Envelope, fir
   // in vain.
   const couldPromise = !s.untrusted && !s.diskStalled && !isBoundToLeader(s, from);
   const isEligible = requestedRound > s.round && couldPromise && firstSlot > s.log.base.index;
-  const granted = isEligible && !isReceivingPromise(s) && !rejectLaggingCandidate(s, firstSlot);
+  const isInPhase1 = isReceivingPromise(s) || (from !== s.proposer && isExchangingWithProposer(s));
+  const granted = isEligible && !isInPhase1 && !rejectLaggingCandidate(s, firstSlot);
   // If two members run a pre-vote at once, one yields. Otherwise both would prepare the same round, and possibly
   // neither would win.
   if (granted && s.role === "preCandidate" && hasPrecedence(s, from)) {

@@ -67,6 +67,11 @@ export function isReceivingPromise({ candidacy, now, options }: PaxosState): boo
   return [...candidacy.contacted].some((id) => candidacy.isReceivingPromise(id, now, options.electionTimeoutMs));
 }
 
+/** Returns true if a large promise to this round's proposer, or its first values, may still be in transit. */
+export function isExchangingWithProposer(s: PaxosState): boolean {
+  return s.now < s.proposerTrafficAt + s.options.electionTimeoutMs;
+}
+
 /**
  * Returns true if this member should reject a pre-vote because the candidate, whose first undecided slot is
  * `firstSlot`, lags so far that this member could become leader sooner. That is the case if the decided values that the

@@ -34,7 +34,7 @@ import type { EngineOptions, EngineStart } from "../engine.ts";
 import { isVoter } from "../membership.ts";
 import { afterStep } from "./after-step.ts";
 import { onMessage } from "./dispatch.ts";
-import { onLeaderLinkLost, tickElection } from "./election.ts";
+import { onFrameProgress, onLeaderLinkLost, tickElection } from "./election.ts";
 import { scheduleEarlyElection } from "./eligibility.ts";
 import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import { hasPendingChange, proposeAsLeader } from "./leadership.ts";
@@ -59,6 +59,7 @@ const protocol: Protocol<PaxosState, Leadership, PreviousState> = {
   onSnapshotSent,
   onLinkLost,
   onLinkUp,
+  onFrameProgress,
   onLeaderSuspected: scheduleEarlyElection,
   tickElection,
   tickLeader,
@@ -130,6 +131,8 @@ function onDurable(s: PaxosState): void {
 }
 
 function onLinkLost(s: PaxosState, peer: MemberId): void {
+  s.candidacy?.trafficAt.delete(peer);
+  if (peer === s.proposer) s.proposerTrafficAt = Number.NEGATIVE_INFINITY;
   const p = s.leadership?.progress.get(peer);
   if (p !== undefined) {
     // Messages in flight may be lost. The next heartbeat response reports the peer's position.

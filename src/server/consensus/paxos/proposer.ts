@@ -13,12 +13,19 @@ import type { MemberId } from "../../../environment.ts";
 import { assert, InvariantViolation } from "../../../errors.ts";
 import { entryOverheadBytes } from "../common/entry-log.ts";
 import { formatId } from "../common/format-id.ts";
+import { LARGE_MESSAGE_BYTES } from "../common/progress.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { decodeMembershipEntry, type Membership } from "../membership.ts";
 import { accept, undecidedSlots } from "./acceptor.ts";
 import { Candidacy, type PromiseReport } from "./candidacy.ts";
 import { decide } from "./decided.ts";
-import { canCampaign, electorate, isBoundToLeader, scheduleEarlyElection } from "./eligibility.ts";
+import {
+  canCampaign,
+  electorate,
+  isBoundToLeader,
+  isExchangingWithProposer,
+  scheduleEarlyElection,
+} from "./eligibility.ts";
 import { becomeLeader } from "./leadership.ts";
 import type { Envelope, Prepare, PromiseMessage, ReportedSlot } from "./messages.ts";
 import { hasPhase1Quorum, isPhase1QuorumPossible } from "./quorums.ts";
@@ -221,6 +228,8 @@ export function onPrepare(s: PaxosState, from: MemberId, envelope: Envelope, m: 
   // If the requested slots were compacted here, the proposer must first catch up from a snapshot.
   const hasRequestedSlots = m.firstSlot > s.log.base.index;
   if (!canPromise || s.leader !== 0n || s.untrusted || !hasRequestedSlots) return sendNack(s, from, round);
+  // A copy would only queue behind the promise that is in transit.
+  if (s.promisesSent > 0 && isExchangingWithProposer(s)) return;
   // Each reply resets the election timer, so unlimited replies would keep this member from ever campaigning.
   if (s.promisesSent >= maxReplies) return sendNack(s, from, round);
   if (s.proposer === 0n) {
@@ -259,6 +268,7 @@ function sendPromise(s: PaxosState, to: MemberId, firstSlot: number): void {
     }
     part.push({ entry, round: index <= s.decided ? 0 : s.ballots.at(index) });
     bytes += size;
+    if (bytes >= LARGE_MESSAGE_BYTES) s.proposerTrafficAt = s.now;
   }
   const replySeq = ++s.promisesSent;
   let partFirstSlot = firstSlot;

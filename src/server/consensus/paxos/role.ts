@@ -18,6 +18,7 @@ export function enterRound(s: PaxosState, round: number, proposer: MemberId): vo
   s.proposer = proposer;
   s.leaderDecided = 0;
   s.promisesSent = 0;
+  s.proposerTrafficAt = Number.NEGATIVE_INFINITY;
   s.saveState();
 }
 
@@ -54,6 +55,7 @@ export function setLeader(s: PaxosState, leader: MemberId): void {
     s.earlyElectionAt = null;
     s.earlyElectionAttempts = 0;
     s.lagRejections = 0;
+    s.proposerTrafficAt = Number.NEGATIVE_INFINITY;
     if (leader !== s.id)
       s.notice("info", `following ${formatId(leader)} in round ${s.round}`, { leader: formatId(leader) });
   }

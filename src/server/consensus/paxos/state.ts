@@ -69,6 +69,8 @@ export class PaxosState extends EngineState<Leadership> {
   readonly preVotes: Map<MemberId, boolean> = new Map();
   /** The number of promise replies sent in this incarnation and round. */
   promisesSent = 0;
+  /** When a large message to or from this round's proposer was last sent or made progress, before it became leader. */
+  proposerTrafficAt: number = Number.NEGATIVE_INFINITY;
 
   /** The acknowledgement to send at the end of the event-loop iteration. */
   ack: { readonly to: MemberId; readonly round: number; readonly session: number } | null = null;

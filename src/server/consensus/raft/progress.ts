@@ -14,7 +14,7 @@
  */
 
 import { InvariantViolation } from "../../../errors.ts";
-import { BaseProgress } from "../common/progress.ts";
+import { BaseProgress, LARGE_MESSAGE_BYTES } from "../common/progress.ts";
 
 export type ProgressState = "probe" | "replicate" | "snapshot";
 
@@ -22,6 +22,8 @@ export class Progress extends BaseProgress {
   state: ProgressState = "probe";
   /** In the probe state, true while the leader waits for a response to its probe or to the next heartbeat. */
   paused = false;
+  /** True once a large probe was sent. It may still be in transit, so further probes are empty. */
+  sentLargeProbe = false;
   /** In the replicate state, the earliest time to send the next empty append that detects lost messages. */
   nextLossCheckAt: number = Number.NEGATIVE_INFINITY;
 
@@ -40,6 +42,7 @@ export class Progress extends BaseProgress {
   recordSent(lastIndex: number, bytes: number): void {
     if (this.state === "probe") {
       this.paused = true;
+      this.sentLargeProbe = bytes >= LARGE_MESSAGE_BYTES;
       return;
     }
     if (this.state !== "replicate")
@@ -57,6 +60,7 @@ export class Progress extends BaseProgress {
   }
 
   becomeReplicate(): void {
+    this.sentLargeProbe = false;
     this.state = "replicate";
     this.next = this.match + 1;
     this.paused = false;

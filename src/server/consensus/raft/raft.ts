@@ -38,7 +38,7 @@ import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import { addPeer } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
 import { maybeCommit, sendAcknowledgement } from "./replication.ts";
-import { becomeFollower, resetElectionTimeout } from "./role.ts";
+import { becomeFollower, onLeaderMessage, resetElectionTimeout } from "./role.ts";
 import { sendAppends, sendHeartbeat, startHeartbeatRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { type Leadership, RaftState } from "./state.ts";
@@ -51,6 +51,7 @@ const protocol: Protocol<RaftState, Leadership, PreviousState> = {
   onSnapshotSent,
   onLinkLost,
   onLinkUp,
+  onFrameProgress,
   onLeaderSuspected: scheduleEarlyElection,
   tickElection,
   tickLeader,
@@ -130,6 +131,10 @@ function onLinkLost(s: RaftState, peer: MemberId): void {
   } else if (peer === s.leader && peer !== s.id) {
     onLeaderLinkLost(s);
   }
+}
+
+function onFrameProgress(s: RaftState, peer: MemberId, direction: "in" | "out"): void {
+  if (direction === "in" && peer === s.leader && !s.leaderLinkLost) onLeaderMessage(s, peer, s.epoch);
 }
 
 function onLinkUp(s: RaftState, peer: MemberId): void {

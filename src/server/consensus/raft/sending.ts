@@ -18,8 +18,8 @@ export function sendAppends(s: RaftState, p: Progress): void {
 }
 
 /**
- * Sends one append, which is empty if there are no new entries or the window is full. The response reports the peer's
- * position. Returns false if the peer needs a snapshot instead.
+ * Sends one append, which is empty if there are no new entries, the window is full or a large probe is in flight. The
+ * response reports the peer's position. Returns false if the peer needs a snapshot instead.
  */
 export function sendAppend(s: RaftState, p: Progress): boolean {
   const prevIndex = p.next - 1;
@@ -29,7 +29,7 @@ export function sendAppend(s: RaftState, p: Progress): boolean {
     return false;
   }
   const maxBytes = p.state === "replicate" && p.windowFull ? 0 : s.options.maxMessageBytes;
-  const entries = maxBytes === 0 ? [] : s.log.sliceBytes(p.next, maxBytes);
+  const entries = maxBytes === 0 || p.sentLargeProbe ? [] : s.log.sliceBytes(p.next, maxBytes);
   s.send(p.id, { type: "append", session: p.session, prevIndex, prevEpoch, commit: s.commit, entries });
   p.sentCommit = s.commit;
   const last = entries.at(-1);

@@ -43,7 +43,7 @@ import { backOff, canCampaign, onLeaderLinkLost, onVoterLinkUp, startLooking, ti
 import { checkBasic, checkChange, PreviousState } from "./invariants.ts";
 import { addPeer } from "./leadership.ts";
 import type { Progress } from "./progress.ts";
-import { resetElectionTimeout, stepDown } from "./role.ts";
+import { recordLeaderContact, resetElectionTimeout, stepDown } from "./role.ts";
 import { sendHeartbeats, sendLeaderInfo, sendPing, sendProposals, startHeartbeatRound } from "./sending.ts";
 import { onSnapshotReceived, onSnapshotSent } from "./snapshot.ts";
 import { defaultLimits, type Leadership, type ZabLimits, ZabState } from "./state.ts";
@@ -57,6 +57,7 @@ const protocol: Protocol<ZabState, Leadership, PreviousState> = {
   onSnapshotSent,
   onLinkLost,
   onLinkUp,
+  onFrameProgress,
   onLeaderSuspected: (s, delayMs) => {
     s.earlyElectionAt ??= s.now + delayMs;
   },
@@ -160,6 +161,11 @@ function onLinkLost(s: ZabState, peer: MemberId): void {
   } else if (s.role === "preCandidate" && s.vote.leader === peer) {
     startLooking(s, `the link to ${formatId(peer)} was lost`);
   }
+}
+
+function onFrameProgress(s: ZabState, peer: MemberId, direction: "in" | "out"): void {
+  if (direction === "in" && peer === s.joinedLeader && s.role === "follower" && !s.leaderLinkLost)
+    recordLeaderContact(s, false);
 }
 
 function onLinkUp(s: ZabState, peer: MemberId): void {
