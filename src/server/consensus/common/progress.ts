@@ -87,6 +87,8 @@ export abstract class BaseProgress<M extends Inflight = Inflight> {
   leaseExpiresAt: number = Number.NEGATIVE_INFINITY;
   /** The time since which the peer has kept up with the log, or Infinity if it lags. */
   caughtUpSince: number = Number.POSITIVE_INFINITY;
+  /** The peer's lag at `caughtUpSince`, in heartbeats. */
+  acceptedLag = 0;
   /**
    * Set for a removed member: the index of its removal entry, which the leader still replicates to it, and the deadline
    * for doing so.

@@ -32,8 +32,8 @@ export interface BaseLeadership<P extends BaseProgress = BaseProgress> {
   /** Number of the latest heartbeat round. */
   heartbeatRound: number;
   nextHeartbeatAt: number;
-  /** Commit index at the last periodic heartbeat. A peer that reaches it by the next one is keeping up. */
-  commitAtHeartbeat: number;
+  /** The latest periodic heartbeats, oldest first, against which keeping-up.ts measures a peer's lag. */
+  readonly recentHeartbeats: { readonly at: number; readonly commit: number; readonly previousRound: number }[];
   transfer: Transfer | null;
   /**
    * True once a peer has been asked to take over. It may do so at any time, so lease reads are disabled for the rest of

@@ -6,6 +6,7 @@
 
 import type { MemberId } from "../../../environment.ts";
 import { formatId } from "./format-id.ts";
+import { trackKeepingUp } from "./keeping-up.ts";
 import type { BaseProgress } from "./progress.ts";
 import { type BaseLeadership, type EngineState, leaderHint } from "./state.ts";
 
@@ -95,18 +96,14 @@ export function nominateSuccessor(s: EngineState, leadership: BaseLeadership, re
  */
 export function maybeTransferToPreferred(s: EngineState, leadership: BaseLeadership, reconfiguring: boolean): void {
   const { electionTimeoutMs, priority } = s.options;
+  trackKeepingUp(s, leadership);
   let best: BaseProgress | null = null;
   for (const p of leadership.progress.values()) {
-    const isActive = p.lastResponseAt >= s.now - electionTimeoutMs && !p.untrusted && !p.stalled;
-    const isCaughtUp = isActive && p.state === "replicate" && p.match >= leadership.commitAtHeartbeat;
-    if (!isCaughtUp) p.caughtUpSince = Number.POSITIVE_INFINITY;
-    else if (p.caughtUpSince === Number.POSITIVE_INFINITY) p.caughtUpSince = s.now;
     const peerPriority = s.priorities.get(p.id) ?? priority;
     if (peerPriority <= priority || s.now < p.caughtUpSince + 2 * electionTimeoutMs) continue;
     if (!s.membership.voters.includes(p.id)) continue;
     if (best === null || peerPriority > (s.priorities.get(best.id) ?? priority)) best = p;
   }
-  leadership.commitAtHeartbeat = s.commit;
   if (best === null || leadership.transfer !== null || !s.transferBackoff.hasElapsed(s.now)) return;
   if (!s.committedInEpoch || reconfiguring) return;
   s.transferBackoff.begin(s.now);

@@ -45,7 +45,7 @@ export function becomeLeader(
     uncommittedBytes: values.reduce((sum, { data }) => sum + proposalSize(data), 0),
     heartbeatRound: 0,
     nextHeartbeatAt: now + options.heartbeatIntervalMs,
-    commitAtHeartbeat: s.decided,
+    recentHeartbeats: [],
     transfer: null,
     leaseForfeited: false,
     reads: new LeaderReads(),

@@ -272,7 +272,7 @@ function becomeLeader(s: RaftState): void {
     uncommittedBytes: log.bytesFrom(s.commit + 1) + uncommittedCount * entryOverheadBytes,
     heartbeatRound: 0,
     nextHeartbeatAt: now + options.heartbeatIntervalMs,
-    commitAtHeartbeat: s.commit,
+    recentHeartbeats: [],
     transfer: null,
     leaseForfeited: false,
     reads: new LeaderReads(),

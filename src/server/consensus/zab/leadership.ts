@@ -30,7 +30,7 @@ export function newLeadership(s: ZabState, isTransfer: boolean): Leadership {
     uncommittedBytes: 0,
     heartbeatRound: 0,
     nextHeartbeatAt: s.now + s.options.heartbeatIntervalMs,
-    commitAtHeartbeat: s.commit,
+    recentHeartbeats: [],
     transfer: null,
     leaseForfeited: false,
     reads: new LeaderReads(),
