@@ -1,5 +1,5 @@
 /** Tells a store how to treat a request under overload. These are symbols for the same reasons as `CALLER`. */
-import type { BackgroundOption } from "../../shared/arguments/background.ts";
+import { BACKGROUND, type BackgroundOption } from "../../shared/arguments/background.ts";
 import type { CallOptions } from "./call-options.ts";
 
 /**
@@ -27,7 +27,26 @@ export function timeoutOf({ budgetMs, spentMs = 0 }: TimeBudget): number {
 /** The operation to which a request belongs. */
 export const OPERATION: unique symbol = Symbol("operation");
 
+const TRANSFER: unique symbol = Symbol("transfer");
+
 export interface AdmissionOptions extends CallOptions, BackgroundOption {
   readonly [SESSION_WRITE]?: Purpose;
   readonly [OPERATION]?: TimeBudget;
+  readonly [TRANSFER]?: true;
+}
+
+/** Marks a request that the library makes without an `OperationContext`, and that may be large. See `outlastsTransfers`. */
+export function asTransfer(options?: CallOptions): AdmissionOptions {
+  return { ...options, [TRANSFER]: true };
+}
+
+/**
+ * Whether a request's timeout only serves to detect a dead connection, and so counts from the last progress of a
+ * transfer. That is false for a caller's deadline, which includes the default of a single request such as `kv.get()`.
+ */
+export function outlastsTransfers(options: AdmissionOptions | undefined): boolean {
+  if (options === undefined) return false;
+  if (options[SESSION_WRITE] !== undefined) return true;
+  if (options.timeoutMs !== undefined) return false;
+  return options[OPERATION] !== undefined || options[BACKGROUND] === true || options[TRANSFER] === true;
 }

@@ -28,8 +28,10 @@ import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
 import { type AdmissionOptions, SESSION_WRITE } from "../context/admission.ts";
 import { CALLER, type Caller, WithdrawnError, type WriteOptions } from "../context/caller.ts";
+import { longerTimeoutMs } from "../context/longer-timeout.ts";
 import { type EndSignal, hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { comparison, deleteOp, getOp, isCreatedAt, putOp, putRequest, rangeAt, rangeRequest } from "../kv/requests.ts";
+import { footprintOf } from "./write-footprint.ts";
 
 /** The parts of a session that `ExactlyOnceWriter` needs. */
 export interface Leaseholder extends EndSignal {
@@ -128,6 +130,7 @@ export class ExactlyOnceWriter {
     const before = this.#lastRevision;
     this.#preferLeaderIfBusy();
     const txn = (marker.isBatch === true ? store.databaseServer?.tryTxn : undefined) ?? store.txn.bind(store);
+    let timeoutMs: number | undefined;
     const options: WriteOptions & AdmissionOptions = {
       signal: ctx.signal,
       [CALLER]: caller,
@@ -139,6 +142,7 @@ export class ExactlyOnceWriter {
       caller?.throwIfGivenUp();
       const generationRevision = this.#generationRevision;
       const { compare, success, failure } = request;
+      const startedAt = store.clock.now();
       try {
         const reply = await ctx.race(
           txn(
@@ -147,7 +151,7 @@ export class ExactlyOnceWriter {
               success: [...success, putOp(marker.key, marker.value, this.#session.id)],
               failure: [...failure, getOp(this.#generationKey)],
             },
-            options,
+            timeoutMs === undefined ? options : { ...options, timeoutMs },
           ),
         );
         const { revision } = reply.header;
@@ -162,6 +166,8 @@ export class ExactlyOnceWriter {
       } catch (error) {
         ctx.throwIfDone();
         if (error instanceof WithdrawnError) caller?.throwIfGivenUp();
+        const bytes = footprintOf(request).bytes + marker.value.length;
+        timeoutMs = longerTimeoutMs(error, store.clock.now() - startedAt, bytes);
         if (hasCode(error, "LEASE_NOT_FOUND")) {
           // The transaction may refer to several leases. Check whether the missing one is the session's.
           await this.#checkLease(error);

@@ -4,6 +4,7 @@
  */
 import type { RequestOp } from "../../shared/wire/kv.ts";
 import type { Store } from "../connection/store.ts";
+import { asTransfer } from "../context/admission.ts";
 import { BatchCaller, CALLER, type WriteOptions } from "../context/caller.ts";
 import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import { TxnCapacity, wakeOps } from "../session/combine-writes.ts";
@@ -70,7 +71,7 @@ async function commitTogether(store: Store, parts: readonly Part[]): Promise<rea
   const success = [...writes.map(({ request }): RequestOp => ({ type: "txn", request })), ...wakeOps(writes)];
   const options: WriteOptions = { [CALLER]: caller };
   try {
-    const { responses } = await store.txn({ compare: [], success, failure: [] }, options);
+    const { responses } = await store.txn({ compare: [], success, failure: [] }, asTransfer(options));
     return responses.map((response) => response.type === "txn" && response.result.succeeded);
   } catch (error) {
     if (hasCode(error, "OUTCOME_UNKNOWN")) throw error;

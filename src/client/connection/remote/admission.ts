@@ -67,13 +67,10 @@ export class Admission {
 
 /** Suspends a timeout that the caller did not choose, and that would only send the request to the back of the queue. */
 function suspendTimeout(ctx: OperationContext): (() => void) | undefined {
-  if (!hasInternalTimeout(ctx)) return undefined;
-  return ctx.suspendTimeout(budgetOf(ctx, ctx.admission ?? {})?.budgetMs ?? Infinity);
-}
-
-/** Whether a request is one step of an operation, so that its timeout only serves to detect a dead connection. */
-export function hasInternalTimeout({ admission: options = {} }: OperationContext): boolean {
-  return options[SESSION_WRITE] !== undefined || (options[OPERATION] !== undefined && options.timeoutMs === undefined);
+  const options = ctx.admission ?? {};
+  const isInternal =
+    options[SESSION_WRITE] !== undefined || (options[OPERATION] !== undefined && options.timeoutMs === undefined);
+  return isInternal ? ctx.suspendTimeout(budgetOf(ctx, options)?.budgetMs ?? Infinity) : undefined;
 }
 
 function operationOf({ caller }: OperationContext): OperationContext | undefined {

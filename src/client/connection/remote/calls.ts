@@ -14,6 +14,7 @@ import type { Clock, Random } from "../../../environment.ts";
 import { isError, type QuorateError } from "../../../errors.ts";
 import type { ResponseHeader } from "../../../shared/wire/kv.ts";
 import type { Method } from "../../../shared/wire/methods.ts";
+import { outlastsTransfers } from "../../context/admission.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { Backoff } from "../backoff.ts";
 import { CallFailure, type Channel, sinceTransferMs } from "../channel.ts";
@@ -21,7 +22,7 @@ import { storeErrors } from "../errors.ts";
 import { withQuotaRemedy } from "../no-space.ts";
 import type { Ticket } from "../overload/send-window.ts";
 import { explainOversize } from "../request-size.ts";
-import { Admission, hasInternalTimeout } from "./admission.ts";
+import { Admission } from "./admission.ts";
 import { classifyFailure } from "./classify-failure.ts";
 import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
@@ -90,7 +91,7 @@ export class Calls {
     ctx: OperationContext,
   ): Promise<TimedResponse<Response>> {
     const result = await this.attempt<Response>(kind, ctx, ({ channel }, token, timeoutMs, { signal }) => {
-      const isInternal = hasInternalTimeout(ctx);
+      const isInternal = outlastsTransfers(ctx.admission);
       if (isInternal) followTransfers(ctx, channel);
       const maxTimeoutMs = isInternal ? Infinity : ctx.remainingMs;
       const metadata = metadataOf(token, kind.needsLeader);

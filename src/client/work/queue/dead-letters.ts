@@ -7,6 +7,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, RangeRequest } from "../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../connection/store.ts";
+import { asTransfer } from "../../context/admission.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { bytes } from "../../kv/codec.ts";
 import type { Encryption } from "../../kv/encryption.ts";
@@ -187,7 +188,7 @@ export class DeadLetters<T> {
   }
 
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
-    (await this.#sessions.store.range(request)).kvs;
+    (await this.#sessions.store.range(request, asTransfer())).kvs;
 
   async #decodeLetter(kv: KeyValue): Promise<Required<DeadLetter<T>>> {
     const messageId = messageIdOf(kv.key);

@@ -2,6 +2,7 @@
 import { bytesOf } from "../../../shared/wire/byte-string.ts";
 import type { KeyValue, RangeRequest } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
+import { asTransfer } from "../../context/admission.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { readChunks } from "../chunks.ts";
@@ -24,7 +25,8 @@ export async function* delayedPages(
   pageSize: number,
   options: CallOptions,
 ): AsyncGenerator<readonly DelayedMessage[], void, undefined> {
-  const read = async (request: RangeRequest): Promise<readonly KeyValue[]> => (await store.range(request, options)).kvs;
+  const read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
+    (await store.range(request, asTransfer(options))).kvs;
   const page = { rangeEnd: prefixEnd(layout.allDelayed), limit: Math.min(pageSize, MAX_PAGE) };
   for (let after = ""; ; ) {
     const earliest = layout.delayed(store.clock.wallClock() + DUE_SOON_MS, "");

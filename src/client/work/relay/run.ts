@@ -12,6 +12,7 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { endedPromise } from "../../context/background.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { outsideHoldScope } from "../../context/hold-scope.ts";
+import { longerTimeoutMs } from "../../context/longer-timeout.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { isTransient, outlasts } from "../../drivers/policy/failure-policy.ts";
 import { endsDelivery } from "../errors.ts";
@@ -156,13 +157,17 @@ export class RelayRun implements Relay {
   #deliver(message: RelayedMessage, call: CallOptions): Promise<string | null> {
     // Credentials that stop working after a confirmed send are usually being rotated.
     const isTemporary = (error: unknown): boolean => outlasts(error, this.moved > 0);
+    const { clock } = this.#store;
+    let timeoutMs = SEND_TIMEOUT_MS;
     const send = async (ctx: OperationContext): Promise<string | null> => {
+      const startedAt = clock.now();
       try {
-        await this.#send(message, { signal: ctx.signal, timeoutMs: SEND_TIMEOUT_MS });
+        await this.#send(message, { signal: ctx.signal, timeoutMs });
         this.moved += 1;
         return null;
       } catch (error) {
         if (hasCode(error, "INVALID_ARGUMENT")) return reasonOf(error);
+        timeoutMs = Math.max(timeoutMs, longerTimeoutMs(error, clock.now() - startedAt, message.value.length) ?? 0);
         if (!ctx.isDone && isTemporary(error)) this.#monitor?.failed(error);
         throw error;
       }

@@ -1,6 +1,7 @@
 /** Advances schedules without submitting a task. Those of one event-loop iteration share transactions. */
 import type { ByteString, KeyValue, RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
 import type { Store } from "../../connection/store.ts";
+import { asTransfer } from "../../context/admission.ts";
 import { comparison, putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 
@@ -39,7 +40,7 @@ export class Advances {
   async #send(batch: readonly Advance[]): Promise<void> {
     const success = batch.map(({ request }): RequestOp => ({ type: "txn", request }));
     try {
-      const { responses } = await this.#store.txn({ compare: [], success, failure: [] });
+      const { responses } = await this.#store.txn({ compare: [], success, failure: [] }, asTransfer());
       for (const [at, response] of responses.entries())
         batch[at]?.resolve(response.type === "txn" && response.result.succeeded);
     } catch (error) {

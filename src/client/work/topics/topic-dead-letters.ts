@@ -7,6 +7,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, RangeRequest } from "../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../connection/store.ts";
+import { asTransfer } from "../../context/admission.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { bytes } from "../../kv/codec.ts";
 import type { Encryption } from "../../kv/encryption.ts";
@@ -156,7 +157,7 @@ export class TopicDeadLetters<T> {
   }
 
   readonly #read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
-    (await this.#sessions.store.range(request)).kvs;
+    (await this.#sessions.store.range(request, asTransfer())).kvs;
 
   async #toDeadLetter(kv: KeyValue): Promise<TopicDeadLetter<T>> {
     const offset = kv.key.slice(this.#group.allDead.length);

@@ -5,6 +5,7 @@
  */
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
+import { asTransfer } from "../../../context/admission.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { type Share, SharedLoads } from "../../../context/shared-loads.ts";
 import { malformed } from "../../../kv/errors.ts";
@@ -139,7 +140,10 @@ export class ArchiveReader implements Disposable {
     const { id, prefix, readAt: revision } = this.#location;
     const first = Math.floor(start / CHUNK_BYTES);
     const rangeEnd = prefix + hex(Math.ceil(end / CHUNK_BYTES), 4);
-    const { kvs } = await this.#store.range(rangeRequest(prefix + hex(first, 4), { rangeEnd, revision }), { signal });
+    const { kvs } = await this.#store.range(
+      rangeRequest(prefix + hex(first, 4), { rangeEnd, revision }),
+      asTransfer({ signal }),
+    );
     const parts = kvs.map(({ value }, at) => {
       const offset = (first + at) * CHUNK_BYTES;
       return value.slice(Math.max(0, start - offset), end - offset);

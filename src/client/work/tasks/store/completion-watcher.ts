@@ -15,6 +15,7 @@ import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import type { Store } from "../../../connection/store.ts";
+import { asTransfer } from "../../../context/admission.ts";
 import { hasCode, isRetryable, OperationContext } from "../../../context/operation-context.ts";
 import { readNamed } from "../../../kv/multi-read.ts";
 import { namePrefix } from "../../../kv/names.ts";
@@ -215,11 +216,11 @@ export class CompletionWatcher {
   ): Promise<{ readonly found: readonly (KeyValue | undefined)[]; readonly revision: number }> {
     const store = this.#store;
     const reads = { records: ids.map((id) => getOp(this.#keys.record(id))) };
-    let { records, revision } = await readNamed(store, reads, undefined);
+    let { records, revision } = await readNamed(store, reads, asTransfer());
     const missing = ids.filter((_, at) => records[at]?.kvs.length === 0);
     if (store.databaseServer?.inbox !== undefined && missing.length > 0) {
       await store.databaseServer.inbox.flush(this.type, missing);
-      ({ records, revision } = await readNamed(store, reads, undefined));
+      ({ records, revision } = await readNamed(store, reads, asTransfer()));
     }
     return { found: records.map(({ kvs }) => kvs[0]), revision };
   }

@@ -3,6 +3,7 @@
 import { type NotStored, resultNotStored, withUnreadable } from "../../../../shared/arguments/result.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../../connection/store.ts";
+import { asTransfer } from "../../../context/admission.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
@@ -28,7 +29,7 @@ export async function readResult(
 ): Promise<StoredResult> {
   if (record.apart !== true) return { result: record.result };
   const readAt = (revision: number): Promise<StoredResult> =>
-    readSeparate(async (request) => (await store.range({ ...request, revision }, options)).kvs, keys, id);
+    readSeparate(async (request) => (await store.range({ ...request, revision }, asTransfer(options))).kvs, keys, id);
   try {
     return await readAt(0);
   } catch (error) {

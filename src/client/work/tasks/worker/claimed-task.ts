@@ -2,6 +2,7 @@
 
 import { assert, type QuorateError } from "../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import { asTransfer } from "../../../context/admission.ts";
 import type { CallerScope } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { Refusal } from "../../../context/unavailable.ts";
@@ -552,7 +553,8 @@ export class ClaimedTask {
   }
 
   async #get(key: ByteString): Promise<KeyValue | undefined> {
-    return (await this.#typeContext.store.range(rangeRequest(key), { signal: this.delivery.signal })).kvs[0];
+    return (await this.#typeContext.store.range(rangeRequest(key), asTransfer({ signal: this.delivery.signal })))
+      .kvs[0];
   }
 
   async #read(key: ByteString): Promise<unknown> {
