@@ -2,7 +2,9 @@
 
 import type { Store } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
+import { TransferSize } from "../../client/drivers/transfer-size.ts";
 import { deleteOp, deletePrefixOp, isAbsent, putOp, putRequest, rangeRequest } from "../../client/kv/requests.ts";
+import type { Clock } from "../../environment.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { LeaseId, RequestOp } from "../../shared/wire/kv.ts";
 import { callError, oneLine } from "../failure.ts";
@@ -21,6 +23,8 @@ import {
 /** Transaction limits, below the members' defaults of 128 operations and 1.5 MiB. An even count keeps pairs together. */
 const MAX_TXN_KEYS = 100;
 const MAX_TXN_BYTES = 1 << 20;
+/** How long a batch should take: well within the default `--command-timeout`. */
+const BATCH_MS = 1_500;
 
 export interface RestoreOptions {
   /**
@@ -61,17 +65,24 @@ export async function restore(
     }
   };
   try {
-    for await (const batch of batches(unordered())) await writer.write(batch);
-    for (const round of [markers.keys(), ...rounds(waiters)]) {
-      for await (const batch of batches(round)) await writer.write(batch);
+    for await (const batch of pacedBatches(unordered(), store.clock)) await writer.write(batch);
+    // A smaller batch could separate a pair.
+    for await (const batch of batches(markers.keys())) await writer.write(batch);
+    for (const round of rounds(waiters)) {
+      for await (const batch of pacedBatches(round, store.clock)) await writer.write(batch);
     }
   } catch (error) {
     if (hasCode(error, "CALL")) throw error;
     throw callError(
-      `${oneLine(error)}; ${formatCount(writer.keys)} restored before that: run it again with --merge --users`,
+      `${oneLine(error)}; ${formatCount(writer.keys)} restored before that: run it again with --merge --users${timeoutRemedy(error)}`,
     );
   }
   return { keys: writer.keys, skipped: total - writer.keys, hasBlockIds };
+}
+
+/** Returns the end of the message for a batch that timed out, which a single large value can on a slow link. */
+export function timeoutRemedy(error: unknown): string {
+  return hasCode(error, "TIMEOUT", "OUTCOME_UNKNOWN") ? "; on a slow link, raise --command-timeout" : "";
 }
 
 export function warnAbout({ skipped, hasBlockIds }: RestoreResult, warn: (message: string) => void): void {
@@ -220,17 +231,37 @@ function rounds(waiters: readonly SavedKey[]): SavedKey[][] {
   return all;
 }
 
+/** Like `batches`, but sizes each batch by the time that the consumer took for the earlier ones. */
+export async function* pacedBatches(
+  keys: AsyncIterable<SavedKey> | Iterable<SavedKey>,
+  clock: Clock,
+  maxKeys: number = MAX_TXN_KEYS,
+): AsyncGenerator<SavedKey[], void, undefined> {
+  const size = new TransferSize(MAX_TXN_BYTES, BATCH_MS);
+  for await (const batch of batches(keys, maxKeys, size)) {
+    const startedAt = clock.now();
+    yield batch;
+    const bytes = batch.reduce((sum, savedKey) => sum + bytesOf(savedKey), 0);
+    size.record(bytes, clock.now() - startedAt);
+  }
+}
+
+/** The key counts twice, because it also appears in a comparison. */
+function bytesOf({ key, value }: SavedKey): number {
+  return 2 * key.length + value.length;
+}
+
 /** Groups keys into batches that each fit into one transaction. */
-export async function* batches(
+async function* batches(
   keys: AsyncIterable<SavedKey> | Iterable<SavedKey>,
   maxKeys: number = MAX_TXN_KEYS,
+  limit: { readonly bytes: number } = { bytes: MAX_TXN_BYTES },
 ): AsyncGenerator<SavedKey[], void, undefined> {
   let batch: SavedKey[] = [];
   let size = 0;
   for await (const savedKey of keys) {
-    // The key counts twice, because it also appears in a comparison.
-    const length = 2 * savedKey.key.length + savedKey.value.length;
-    if (batch.length === maxKeys || (batch.length > 0 && size + length > MAX_TXN_BYTES)) {
+    const length = bytesOf(savedKey);
+    if (batch.length === maxKeys || (batch.length > 0 && size + length > limit.bytes)) {
       yield batch;
       batch = [];
       size = 0;

@@ -1,10 +1,11 @@
 /** `quorate restore` into PostgreSQL, in one SQL transaction. See docs/internals/backup.md. */
 import { Loader } from "../../client/backends/postgres/admin/loader.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
+import { nodeClock } from "../../shared/node/clock.ts";
 import type { KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 import { type BackupMetadata, formatCount, type SavedKey } from "../backup/format.ts";
 import { isBlockIdCounter, isRegistration, valueWithLeases } from "../backup/key-layouts.ts";
-import { batches, type RestoreResult, warnAbout } from "../backup/restore.ts";
+import { pacedBatches, type RestoreResult, timeoutRemedy, warnAbout } from "../backup/restore.ts";
 import type { RestoreFlags } from "../backup/restore-cluster.ts";
 import { automaticRevision, checkedRevision } from "../backup/revision.ts";
 import { RevisionOrder } from "../backup/revision-order.ts";
@@ -42,7 +43,9 @@ export async function restorePostgres(
     result = await load(loader, read(), backup.leases, (revision) => first + order.rankOf(revision));
     await loader.prepare(first + order.size);
   } catch (error) {
-    throw (hasCode(error, "REQUEST_TOO_LARGE") ? usageError : callError)(`${oneLine(error)}; nothing was restored`);
+    throw (hasCode(error, "REQUEST_TOO_LARGE") ? usageError : callError)(
+      `${oneLine(error)}; nothing was restored${timeoutRemedy(error)}`,
+    );
   }
   await loader.commit().catch((error: unknown) => {
     throw callError(`${oneLine(error)}; either all keys or none were restored: check with quorate get`);
@@ -89,7 +92,7 @@ async function load(
     ];
   };
   const result = { keys: 0, skipped: 0, hasBlockIds: false };
-  for await (const batch of batches(keys, BATCH_KEYS)) {
+  for await (const batch of pacedBatches(keys, nodeClock, BATCH_KEYS)) {
     const written = await loader.put(batch.flatMap(restored));
     result.keys += written;
     result.skipped += batch.length - written;

@@ -88,12 +88,18 @@ export class AdminConnection implements Disposable {
     this.#connection.end();
   }
 
+  /** The timeout restarts whenever data arrives. */
   async #finish<T>(running: Promise<T>, timeoutMs: number = this.#timeoutMs): Promise<T> {
     using ctx = new OperationContext(nodeClock, { timeoutMs, label: `a query of ${this.server}` });
+    const stopExtending = this.#connection.onData(() => {
+      if (Number.isFinite(timeoutMs)) ctx.suspendTimeout(timeoutMs - ctx.remainingMs);
+    });
     try {
       return await ctx.raceKeepingAlive(running);
     } catch (error) {
       throw classify(error, this.server);
+    } finally {
+      stopExtending();
     }
   }
 }

@@ -1,11 +1,14 @@
 /** Reads a whole store from one SQL snapshot. It takes no lock, and compaction cannot overtake it. */
 import type { KeyValue, LeaseId } from "../../../../shared/wire/kv.ts";
+import { TransferSize } from "../../../drivers/transfer-size.ts";
 import { bytesOf, numberArray, Reader } from "../store/wire.ts";
 import type { AdminConnection } from "./admin-connection.ts";
 
 const PAGE_ROWS = 2_000;
 /** A page ends with the row that exceeds this size. */
 const PAGE_BYTES = 2 << 20;
+/** The server counts the transaction as idle while a page is still in the network's buffers, and ends it after 60 s. */
+const PAGE_MS = 5_000;
 
 export class Snapshot {
   readonly revision: number;
@@ -27,11 +30,15 @@ export class Snapshot {
     const { id: s } = this.#connection.schema;
     // The length of a value is known without reading it.
     const page = `SELECT ${s}.encode_kv(key, create_revision, mod_revision, version, lease, value)
-      FROM (SELECT *, sum(length(value)) OVER (ORDER BY key) - length(value) AS bytes_before
+      FROM (SELECT *, sum(length(key) + length(value)) OVER (ORDER BY key) - length(key) - length(value) AS bytes_before
         FROM (SELECT * FROM ${s}.kv WHERE key > $1 ORDER BY key LIMIT ${PAGE_ROWS}) listed) sized
-      WHERE bytes_before < ${PAGE_BYTES} ORDER BY key`;
+      WHERE bytes_before < $2 ORDER BY key`;
+    const size = new TransferSize(PAGE_BYTES, PAGE_MS);
     for (let last = ""; ; ) {
-      const rows = await this.#connection.query(page, [Buffer.from(last, "latin1")]);
+      const startedAt = performance.now();
+      const rows = await this.#connection.query(page, [Buffer.from(last, "latin1"), size.bytes]);
+      const hexDigits = rows.reduce((sum, [row]) => sum + (row?.length ?? 0), 0);
+      size.record(hexDigits / 2, performance.now() - startedAt);
       if (rows.length === 0) return;
       for (const [row] of rows) {
         const kv = new Reader(bytesOf(row)).kv();
