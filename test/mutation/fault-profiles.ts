@@ -8,6 +8,7 @@ import { drawPlan } from "../../src/simulator/cluster/plan/draw.ts";
 import { withOutages } from "../../src/simulator/cluster/plan/draw-outages.ts";
 import { withRecipes } from "../../src/simulator/cluster/plan/draw-recipes.ts";
 import { withRepeatedPauses } from "../../src/simulator/cluster/plan/draw-repeated-pauses.ts";
+import { withThinLinks } from "../../src/simulator/cluster/plan/draw-thin-links.ts";
 import { drawCutAtDecision, withTransactions } from "../../src/simulator/cluster/plan/draw-transactions.ts";
 import { withWork } from "../../src/simulator/cluster/plan/draw-work.ts";
 import type { ClusterPlan, Plan } from "../../src/simulator/cluster/plan/plan.ts";
@@ -277,6 +278,8 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
 
   "repeated pauses": { faults: [], shape: withRepeatedPauses },
   outages: { faults: [], shape: withOutages },
+
+  "thin links": { faults: [], shape: withThinLinks },
 
   "migrated leaders": migratedLeaders(3),
   "migrated leaders, five members": migratedLeaders(5),
@@ -726,5 +729,7 @@ export function planOf(seed: number, engine: string, name: ProfileName): Plan {
     ...(members === undefined ? {} : { members }),
     ...(durationMs === undefined ? {} : { durationMs }),
   });
-  return shape === undefined ? plan : shape(plan, random);
+  // The bounds of the thin-link scenario do not hold under another profile's faults and limits.
+  const { thinLinks: _, ...base } = plan;
+  return shape === undefined ? plan : shape(base, random);
 }

@@ -13,6 +13,7 @@ import type { Plan } from "./plan/plan.ts";
 import { RecipeRun } from "./recipes/run.ts";
 import { settle } from "./settle.ts";
 import { fullStackOf, hideStackFrames } from "./stack-frames.ts";
+import { checkThinLinks } from "./thin-links.ts";
 import { World } from "./world/world.ts";
 
 export interface SeedOptions extends PlanOptions {
@@ -57,6 +58,7 @@ export async function runPlan(plan: Plan, keepLines = 0): Promise<SeedResult> {
     recipes?.start();
     await world.timeline.run(plan.durationMs, () => world.violation !== null);
     if (world.violation === null && recipes === null) await damageMajority(world);
+    if (world.violation === null && plan.thinLinks !== undefined) await checkThinLinks(world, workload, plan.thinLinks);
     if (world.violation === null && plan.recipes?.transactions?.threePhase !== undefined) {
       // End all faults first. Otherwise the end of a fault could restart a member during the outage that
       // `loseCoordinators` causes.

@@ -12,6 +12,7 @@ import { Link, type LinkDefaults } from "./link.ts";
 import type { Pipe, PipeSystem } from "./pipe.ts";
 import type { VirtualProcess } from "./process.ts";
 import { seedOfName } from "./random.ts";
+import { Resolver } from "./resolver.ts";
 import type { Timeline } from "./timeline.ts";
 
 /** Written data is copied into slabs of this size, because a separate allocation per write costs more than the copy. */
@@ -34,6 +35,8 @@ export class VirtualNetwork implements PipeSystem {
   bufferBytes: number = 64 * 1024;
   tcpTimeoutMs = 15_000;
   retransmitMs = 400;
+  /** The duration of the name lookup that precedes a connection attempt. */
+  lookupMs = 0;
   readonly stalledPipes: Set<Pipe> = new Set();
   readonly #seed: number;
   readonly #defaults: LinkDefaults;
@@ -112,9 +115,13 @@ export class VirtualNetwork implements PipeSystem {
     host.up = true;
     process.onDeath(() => host.abandon(process));
     this.#retry();
+    const resolver = new Resolver(this.timeline, process);
     return {
       listen: async (address, accept): Promise<Listener> => host.listen(address, process, accept),
-      connect: (address, timeoutMs) => this.#connect(host, process, address, timeoutMs),
+      connect: (address, timeoutMs) => {
+        const dial = (): Promise<Connection> => this.#connect(host, process, address, timeoutMs);
+        return this.lookupMs === 0 ? dial() : resolver.lookUp(address.host, this.lookupMs, timeoutMs).then(dial);
+      },
     };
   }
 

@@ -5,6 +5,27 @@ const link = "src/server/peers/link.ts";
 
 export const transport: readonly Mutant[] = [
   {
+    name: "large-frame-is-silence",
+    module: "transport",
+    description:
+      "A frame that is still arriving counts as silence, so on a slow link every Paxos election times out behind a large value.",
+    source: "Quorate 0.6",
+    engine: "paxos",
+    profile: "thin links",
+    patches: [
+      {
+        file: "src/server/peers/inbound.ts",
+        text: "    if (state.reader.incompleteBytes < LARGE_FRAME_BYTES) return;",
+        replacement: "    if (state.reader.incompleteBytes >= 0) return;",
+      },
+      {
+        file: "src/server/consensus/common/progress.ts",
+        text: "export const LARGE_MESSAGE_BYTES = 4096;",
+        replacement: "export const LARGE_MESSAGE_BYTES = Infinity;",
+      },
+    ],
+  },
+  {
     name: "handshake-without-deadline",
     module: "transport",
     description:

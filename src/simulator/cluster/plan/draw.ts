@@ -14,6 +14,7 @@ import { drawsOutages, withOutages } from "./draw-outages.ts";
 import { recipeDurationMs, withRecipes } from "./draw-recipes.ts";
 import { drawsRepeatedPauses, withRepeatedPauses } from "./draw-repeated-pauses.ts";
 import { stepsDefaults, withSteps } from "./draw-steps.ts";
+import { drawsThinLinks, withThinLinks } from "./draw-thin-links.ts";
 import { THREE_PHASE_DEFAULTS, withThreePhase } from "./draw-three-phase.ts";
 import { withTransactions } from "./draw-transactions.ts";
 import { withFairness, withUniqueKeys, withWork, withWorkerOutages } from "./draw-work.ts";
@@ -85,6 +86,7 @@ export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   if (addClients !== null) whole = withWriteErrors(addClients(plan));
   else if (isUnconstrained && drawsRepeatedPauses(seed)) whole = withRepeatedPauses(plan);
   else if (isUnconstrained && drawsOutages(seed)) whole = withOutages(plan);
+  else if (isUnconstrained && drawsThinLinks(seed)) whole = withThinLinks(plan);
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 

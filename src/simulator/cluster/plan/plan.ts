@@ -51,6 +51,23 @@ export interface ClusterPlan {
 /** A period in which no quorum can communicate. */
 export type Outage = Pick<Fault, "at" | "forMs">;
 
+export interface LargeValue {
+  readonly bytes: number;
+  /** What happens to the leader after `faultAt` times the duration of one transfer. */
+  readonly fault: "pause" | "kill" | "resetLinks" | null;
+  readonly faultAt: number;
+}
+
+export interface ThinLinksPlan {
+  /** The bandwidth of each link between members. */
+  readonly bytesPerMs: number;
+  /** The unacknowledged bytes that a connection allows. */
+  readonly bufferBytes: number;
+  /** The duration of every name lookup, from the start of the run. */
+  readonly lookupMs: number;
+  readonly values: readonly LargeValue[];
+}
+
 export interface Plan {
   readonly seed: number;
   /** The duration of the fault phase, in ms. It is followed by a phase in which the cluster must converge. */
@@ -63,6 +80,8 @@ export interface Plan {
   readonly maxLeaseDelayMs?: number;
   /** Whether to check that outages do not count against leases. See `outagesOf`. Default: false. */
   readonly checksOutages?: boolean;
+  /** Large values to write over slow links after the fault phase. Default: none. */
+  readonly thinLinks?: ThinLinksPlan;
   /** The plan for client processes that run the library, or null if the run has only key-value clients. */
   readonly recipes: RecipePlan | null;
 }

@@ -72,6 +72,7 @@ export class World {
     });
     this.network.tcpTimeoutMs = TCP_TIMEOUT_ELECTIONS * electionMs;
     this.network.retransmitMs = RETRANSMIT_ELECTIONS * electionMs;
+    this.network.lookupMs = plan.thinLinks?.lookupMs ?? 0;
     const kind = engines.get(plan.cluster.engine);
     assert(kind !== undefined, `there is no engine "${plan.cluster.engine}"`);
     this.observer = new WorldObserver(this, kind);
