@@ -2,12 +2,13 @@
 import type { CallOptions, ReadOptions } from "../client/connection/store.ts";
 import { bytes } from "../client/kv/codec.ts";
 import { get, getAll, type Operation, type OperationResult, put, remove } from "../client/kv/conditions.ts";
-import type { Entry } from "../client/kv/entry.ts";
+import { Entry } from "../client/kv/entry.ts";
 import type { Kv } from "../client/kv/kv.ts";
+import { getOp, rangeAt } from "../client/kv/requests.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
 import { byteString, bytesOf, textOf } from "../shared/wire/byte-string.ts";
-import type { ByteString } from "../shared/wire/kv.ts";
-import { decodeVersion, pathOf, type RecordFormat, TOKEN, type Version } from "./layout.ts";
+import type { ByteString, RangeRequest, RequestOp, ResponseHeader } from "../shared/wire/kv.ts";
+import { decodeVersion, hintPrefixOf, pathOf, type RecordFormat, TOKEN, type Version } from "./layout.ts";
 
 /** The operations of a transaction, apart from the one for the token. */
 export const MAX_OPERATIONS = 127;
@@ -25,6 +26,11 @@ export interface Replacement {
 /** Identifies a store's last write to the replica. Before the first one, it is empty and has revision 0. */
 export interface Token {
   readonly value: ByteString;
+  readonly revision: number;
+}
+
+export interface ListedKey {
+  readonly key: ByteString;
   readonly revision: number;
 }
 
@@ -60,10 +66,13 @@ export class Site {
   readonly prefix: ByteString;
   /** The keys under `prefix`. */
   readonly kv: Kv<Uint8Array, Uint8Array>;
+  /** The keys in which this site's links note their progress. */
+  readonly hints: Kv<Uint8Array, Uint8Array>;
 
   constructor(kv: Kv, prefix: ByteString) {
     this.prefix = prefix;
     this.kv = kv.namespace(bytesOf(prefix)).of(bytes);
+    this.hints = kv.namespace(bytesOf(hintPrefixOf(prefix))).of(bytes);
   }
 
   /** Returns the versions of each path, in one request. */
@@ -88,10 +97,46 @@ export class Site {
     return { versions: others.map(versionsIn), token: tokenIn(first?.did === "get" ? first.entry : null).value };
   }
 
-  /** Also returns the store's revision at the read. */
-  async token(options: CallOptions): Promise<Token & { readonly readAt: number }> {
-    const { results, revision } = await this.kv.if().then(get(TOKEN)).commit(options);
-    return { ...tokenIn(results[0]?.did === "get" ? results[0].entry : null), readAt: revision };
+  async token(options: CallOptions): Promise<Token> {
+    const { results } = await this.kv.if().then(get(TOKEN)).commit(options);
+    return tokenIn(results[0]?.did === "get" ? results[0].entry : null);
+  }
+
+  /** Returns the token and the number of other keys, with the store's ID and its revision at the read. */
+  async summary(options: CallOptions): Promise<ResponseHeader & { readonly token: Token; readonly keys: number }> {
+    const { store, scope } = this.kv;
+    const key = scope.prefix + TOKEN;
+    const success = [getOp(key), getOp(scope.prefix, { rangeEnd: key, countOnly: true })];
+    const { header, responses } = await store.txn({ compare: [], success, failure: [] }, options);
+    const [found] = rangeAt(responses, 0).kvs;
+    return { ...header, token: tokenIn(found ? new Entry(found, scope) : null), keys: rangeAt(responses, 1).count };
+  }
+
+  /** Lists the keys of records, with the filters and orders that `kv.range()` lacks. */
+  async list(from: ByteString, filter: Partial<RangeRequest>, options: CallOptions): Promise<ListedKey[]> {
+    const { prefix } = this.kv.scope;
+    const range = getOp(prefix + from, { ...filter, rangeEnd: prefix + TOKEN, keysOnly: true });
+    return (await this.#listAll([range], options)).flat();
+  }
+
+  /** Returns the keys of each path's versions, in one request. */
+  async keysOf(paths: readonly ByteString[], options: CallOptions): Promise<ByteString[][]> {
+    const { prefix } = this.kv.scope;
+    const ranges = paths.map((path) =>
+      getOp(`${prefix}${path}\0`, { rangeEnd: `${prefix}${path}\x01`, keysOnly: true }),
+    );
+    return (await this.#listAll(ranges, options)).map((keys) => keys.map(({ key }) => key));
+  }
+
+  async #listAll(ranges: readonly RequestOp[], options: CallOptions): Promise<ListedKey[][]> {
+    const { store, prefix } = this.kv.scope;
+    const { responses } = await store.txn({ compare: [], success: ranges, failure: [] }, options);
+    return ranges.map((_, at) =>
+      rangeAt(responses, at).kvs.map(({ key, modRevision }) => ({
+        key: key.slice(prefix.length),
+        revision: modRevision,
+      })),
+    );
   }
 
   /**

@@ -33,16 +33,44 @@ interface Merge extends Replacement {
   readonly incoming: Incoming;
 }
 
-/** Returns the versions of each path. A store with lower limits than the default gets smaller requests. */
-export async function read(end: LinkEnd, paths: readonly ByteString[]): Promise<Version[][]> {
+/** Returns a result for each path. A store with lower limits than the default gets smaller requests. */
+export async function inHalves<T>(
+  paths: readonly ByteString[],
+  send: (paths: readonly ByteString[]) => Promise<T[]>,
+): Promise<T[]> {
   if (paths.length === 0) return [];
   try {
-    return (await end.request((call) => end.tokens.track(() => end.site.readWithToken(paths, call)))).versions;
+    return await send(paths);
   } catch (error) {
     if (paths.length === 1 || !isTooLarge(error)) throw error;
     const [first, second] = halves(paths);
-    return [...(await read(end, first)), ...(await read(end, second))];
+    return [...(await inHalves(first, send)), ...(await inHalves(second, send))];
   }
+}
+
+/** Returns the versions of each record. */
+function read(end: LinkEnd, records: readonly Pick<Incoming, "path">[]): Promise<Version[][]> {
+  return inHalves(
+    records.map(({ path }) => path),
+    async (paths) => {
+      return (await end.request((call) => end.tokens.track(() => end.site.readWithToken(paths, call)))).versions;
+    },
+  );
+}
+
+/** Reads one batch from the source, and copies it. Returns the versions that it has read. */
+export async function copyStored(
+  source: LinkEnd,
+  target: LinkEnd,
+  batch: readonly { readonly path: ByteString; readonly isNew: boolean }[],
+): Promise<Version[][]> {
+  const versions = await read(source, batch);
+  await copy(
+    source,
+    target,
+    batch.map(({ path, isNew }, at) => ({ path, isNew, versions: versions[at] ?? [] })),
+  );
+  return versions;
 }
 
 /** Copies one batch. It reports and leaves out the records that cannot be read or stored. */
@@ -50,18 +78,15 @@ export async function copy(source: LinkEnd, target: LinkEnd, batch: readonly Inc
   const backoff = new Backoff(target.site.kv.store.random);
   for (let [pending, failures] = [batch, 0]; ; await target.run.ctx.sleep(backoff.next())) {
     const known = pending.filter(({ isNew }) => !isNew);
-    const stored = await read(
-      target,
-      known.map(({ path }) => path),
-    );
+    const stored = await read(target, known);
     const versionsOf = new Map(known.map((incoming, at) => [incoming, stored[at]]));
     const merges = pending.flatMap(
       (incoming) => mergeOf(source, target, incoming, versionsOf.get(incoming) ?? []) ?? [],
     );
     const again: Merge[] = [];
-    for await (const part of batchesOf(merges, costOf)) {
+    for await (const { batch: part } of batchesOf(merges, costOf)) {
       try {
-        again.push(...(await write(target, part)));
+        again.push(...(await write(source, target, part)));
       } catch (error) {
         if (!hasCode(error, "OUTCOME_UNKNOWN") || ++failures > MAX_UNKNOWN_OUTCOMES) throw error;
         again.push(...part);
@@ -88,7 +113,10 @@ function mergeOf(source: LinkEnd, target: LinkEnd, incoming: Incoming, stored: r
   const merged = others.reduce((record, [, other]) => format.merge(record, other), first[1]);
   const version = others.length === 0 ? first[0] : versionOf(path, format.encode(merged));
   if (version.value.length > MAX_RECORD_BYTES) {
-    target.run.onSkipped(tooLarge(`the record ${target.site.describe(path)}`, version.value.length), 1);
+    target.run.onSkipped(
+      tooLarge(`with ${keyOf(source, incoming)}, the record ${target.site.describe(path)}`, version.value.length),
+      [path],
+    );
     return null;
   }
   const replacement = replacementOf(
@@ -112,7 +140,7 @@ function costOf({ version, replaces }: Replacement): Cost {
 }
 
 /** Returns the merges that another write has overtaken. */
-async function write(target: LinkEnd, merges: readonly Merge[]): Promise<readonly Merge[]> {
+async function write(source: LinkEnd, target: LinkEnd, merges: readonly Merge[]): Promise<readonly Merge[]> {
   try {
     const written = await target.request((call) => target.tokens.track(() => target.site.replace(merges, call)));
     if (written === null) return merges;
@@ -120,14 +148,23 @@ async function write(target: LinkEnd, merges: readonly Merge[]): Promise<readonl
     const isOfOneRecord = isTooLarge(error) || hasCode(error, "INVALID_ARGUMENT");
     if (isOfOneRecord && merges.length > 1) {
       const [first, second] = halves(merges);
-      return [...(await write(target, first)), ...(await write(target, second))];
+      return [...(await write(source, target, first)), ...(await write(source, target, second))];
     }
     // A store that is full or read-only must not stop the copies in the other direction.
     if (!isOfOneRecord && !hasCode(error, "NO_SPACE", "DISK_FULL", "PERMISSION_DENIED")) throw error;
-    const record = target.site.describe(merges[0]?.incoming.path ?? "");
-    target.run.onSkipped(inContext(`cannot store ${record}`, error), merges.length);
+    const [{ incoming }] = merges as readonly [Merge];
+    const subject = `${keyOf(source, incoming)}, a version of the record ${target.site.describe(incoming.path)}`;
+    target.run.onSkipped(
+      inContext(`cannot store ${subject}`, error),
+      merges.map((merge) => merge.incoming.path),
+    );
   }
   return [];
+}
+
+/** Names a key that `kv.delete()` finds, which a record's path is not. */
+function keyOf(source: LinkEnd, { path, versions }: Incoming): string {
+  return `the key ${source.site.describe(versions.at(-1)?.key ?? path)} of ${source.name}`;
 }
 
 function isTooLarge(error: unknown): boolean {

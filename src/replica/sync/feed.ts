@@ -19,13 +19,17 @@ const VERSION_BYTES = 256;
 type NextEvent = () => Promise<Change<Uint8Array>>;
 
 export class Feed {
-  readonly #source: LinkEnd;
-  readonly #target: LinkEnd;
+  readonly source: LinkEnd;
+  readonly target: LinkEnd;
   #buffer = new Map<ByteString, Version[]>();
   #bufferedBytes = 0;
   /** The number of versions that have entered the buffer, and of those that have been copied. */
   #received = 0;
   #copied = 0;
+  /** The source's changes since the feed opened are copied up to this revision. */
+  #copiedRevision: number;
+  #unreportedKeys = 0;
+  #report: ((revision: number, keys: number) => void) | null = null;
   /** The revision of a deletion whose token has not followed yet, or 0. */
   #deletedAt = 0;
   readonly #foreignDeletion = Promise.withResolvers<never>();
@@ -33,15 +37,30 @@ export class Feed {
 
   /** Returns a feed of the changes after this call. */
   static async open(source: LinkEnd, target: LinkEnd): Promise<Feed> {
-    const token = await source.request((call) => source.site.token(call));
+    const { token, revision, clusterId, keys } = await source.request((call) => source.site.summary(call));
     source.tokens.last = token;
-    source.tokens.startRevision = token.readAt;
+    source.tokens.startRevision = revision;
+    source.atStart = { clusterId, keys };
     return new Feed(source, target);
   }
 
   private constructor(source: LinkEnd, target: LinkEnd) {
-    this.#source = source;
-    this.#target = target;
+    this.source = source;
+    this.target = target;
+    this.#copiedRevision = source.tokens.startRevision;
+  }
+
+  /** Reports, now and after each advance, the revision that the feed has copied, and how many more keys it has seen. */
+  reportTo(report: (revision: number, keys: number) => void): void {
+    this.#report = report;
+    this.#advance(this.#copiedRevision);
+  }
+
+  #advance(revision: number): void {
+    this.#copiedRevision = Math.max(this.#copiedRevision, revision);
+    if (this.#report === null) return;
+    this.#report(this.#copiedRevision, this.#unreportedKeys);
+    this.#unreportedKeys = 0;
   }
 
   /** Ends only with an error. `COMPACTED` means that changes may have been missed. */
@@ -60,7 +79,7 @@ export class Feed {
    * @throws QuorateError `COMPACTED`
    */
   async confirm(): Promise<void> {
-    const { unconfirmed } = this.#source.tokens;
+    const { unconfirmed } = this.source.tokens;
     const expected = Array.from(unconfirmed);
     if (expected.length === 0) return;
     await this.#awaitWatch();
@@ -69,7 +88,7 @@ export class Feed {
 
   /** Resolves once the watch has delivered the writes that the source acknowledged before this call. */
   async #awaitWatch(): Promise<void> {
-    const source = this.#source;
+    const source = this.source;
     const known = source.tokens.last;
     const { value, revision } = await source.request((call) => source.site.token(call));
     const isReplaced = revision === known.revision && value !== known.value;
@@ -102,12 +121,13 @@ export class Feed {
 
   /** Keeps the two watches in step. If one could get ahead, they might resume in different histories after a restore. */
   async #follow(token: Token, nextToken: NextEvent): Promise<void> {
-    const { tokens } = this.#source;
+    const { tokens } = this.source;
     this.#deletedAt = 0;
     tokens.unconfirmed.add(token.value);
     this.#notify();
     const { previous, entry } = await nextToken();
     if (tokenIn(entry).value !== token.value || !tokens.extend(tokenIn(previous), token)) throw this.#historyChanged();
+    if (this.#copied === this.#received) this.#advance(token.revision);
   }
 
   /** A replica's own deletions end with a token. Any other has removed a record, which a comparison must bring back. */
@@ -115,14 +135,14 @@ export class Feed {
     if (this.#deletedAt === revision) return;
     this.#deletedAt = revision;
     // A watch delivers the events of one revision together.
-    this.#source.site.kv.store.clock.soon(() => {
+    this.source.site.kv.store.clock.soon(() => {
       if (this.#deletedAt === revision) this.#foreignDeletion.reject(this.#historyChanged());
     });
   }
 
   /** Starts at once, because a compaction could remove the first revision. It ends with the run. */
   #watch(keys: Keys, options: WatchOptions): NextEvent {
-    const { site, run, name, tokens } = this.#source;
+    const { site, run, name, tokens } = this.source;
     const from = tokens.startRevision + 1;
     const changes = site.kv.watch(keys, { ...options, signal: run.ctx.signal, from });
     let first: ReturnType<typeof changes.next> | null = changes.next();
@@ -140,8 +160,9 @@ export class Feed {
 
   #add(version: Version): void {
     const path = parseKey(version.key)?.path;
-    if (path === undefined) return this.#source.skipUnreadable(version.key);
-    if (this.#source.isEcho(version.key)) return;
+    if (path === undefined) return this.source.skipUnreadable(version.key);
+    this.#unreportedKeys += 1;
+    if (this.source.isEcho(version.key)) return;
     const versions = this.#buffer.get(path) ?? [];
     versions.push(version);
     this.#buffer.set(path, versions);
@@ -150,29 +171,32 @@ export class Feed {
   }
 
   async #copyBuffered(): Promise<never> {
-    const { clock } = this.#source.site.kv.store;
+    const { clock } = this.source.site.kv.store;
     for (;;) {
       while (this.#buffer.size === 0) await this.#nextChange();
       // Lets the other events of the same response arrive.
-      await this.#source.run.ctx.race(new Promise<void>((resolve) => clock.soon(resolve)));
+      await this.source.run.ctx.race(new Promise<void>((resolve) => clock.soon(resolve)));
       const incoming = Array.from(this.#buffer, ([path, versions]): Incoming => ({ path, versions }));
       const received = this.#received;
+      const { revision } = this.source.tokens.last;
       this.#buffer = new Map();
       this.#bufferedBytes = 0;
       this.#notify();
       await inBatches(
+        this.source.run.batches,
         incoming,
         ({ path, versions }) => ({ operations: 1, bytes: path.length + (versions.at(-1)?.value.length ?? 0) }),
-        (batch) => copy(this.#source, this.#target, batch),
+        (batch) => copy(this.source, this.target, batch),
       );
       this.#copied = received;
+      this.#advance(received === this.#received ? this.source.tokens.last.revision : revision);
       this.#notify();
     }
   }
 
   #nextChange(): Promise<void> {
     this.#change ??= Promise.withResolvers();
-    return this.#source.run.ctx.race(this.#change.promise);
+    return this.source.run.ctx.race(this.#change.promise);
   }
 
   #notify(): void {
@@ -181,7 +205,7 @@ export class Feed {
   }
 
   #historyChanged(): QuorateError {
-    const message = `${this.#source.name} was restored or compacted, or another program has deleted records, so all are compared again`;
+    const message = `${this.source.name} was restored or compacted, or another program has deleted records, so all are compared again`;
     return new QuorateError("COMPACTED", GrpcStatus.outOfRange, message);
   }
 }

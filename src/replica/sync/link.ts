@@ -1,6 +1,7 @@
 /**
- * Keeps a replica equal in two stores. A link stores no progress, because a checkpoint would hide what a restore has lost.
- * Each run watches both stores, compares all records, and then follows the watches. Any failure starts a new run.
+ * Keeps a replica equal in two stores. Each run watches both, copies their recent changes, compares all records, and then
+ * follows the watches. Any failure starts a new run. No run skips the comparison, because a stored position cannot show
+ * what a restore has lost.
  */
 import { Backoff } from "../../client/connection/backoff.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
@@ -9,26 +10,34 @@ import type { Clock } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { checkOptions, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { timerDuration } from "../../shared/arguments/times.ts";
+import { period, timerDuration } from "../../shared/arguments/times.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import { inContext, stalled } from "../errors.ts";
 import type { Site } from "../site.ts";
-import { compare } from "./compare.ts";
+import { batchPace } from "./batches.ts";
+import { compare, type Hints, pagePace } from "./compare.ts";
 import { Feed } from "./feed.ts";
+import { HintStore } from "./hint-store.ts";
 import { LinkEnd, type LinkRun, STALL_MS } from "./link-end.ts";
 import { LinkStatus } from "./link-status.ts";
+import type { Pace } from "./pace.ts";
+import { Position, type Side } from "./position.ts";
+import { copyRecent } from "./recent.ts";
 import type { Remote } from "./remote.ts";
+import { Verified } from "./verified.ts";
 
 /** Options for `replica.sync()`. */
 export interface SyncOptions {
   /** Closes the link. */
   readonly signal?: AbortSignal;
-  /** The time limit of each request and each connection attempt, in ms. Raise it for a link below about 20 kB/s. Default: 60 s. */
+  /** The time limit of each request and each connection attempt, in ms. It must allow for the transfer of the largest record. Default: 60 s. */
   readonly requestTimeoutMs?: number;
+  /** The time between a connected link's comparisons, in ms. Each lists all keys of both stores. Default: one hour. */
+  readonly compareIntervalMs?: number;
 }
 
-const SYNC: Spec<SyncOptions> = { ...is.SIGNAL, requestTimeoutMs: timerDuration };
+const SYNC: Spec<SyncOptions> = { ...is.SIGNAL, requestTimeoutMs: timerDuration, compareIntervalMs: period };
 
 const validListener: Rule = rule("a function", (value) => typeof value === "function");
 
@@ -55,6 +64,7 @@ const SETUP_ERRORS = [
 /** The records that have been left out since the last comparison began. */
 interface Skipped {
   readonly first: QuorateError;
+  readonly path: string | undefined;
   readonly isSeveral: boolean;
 }
 
@@ -64,6 +74,9 @@ export class ReplicaLink implements AsyncDisposable {
   readonly #remote: Remote;
   readonly #description: string;
   readonly #timeoutMs: number;
+  readonly #compareMs: number;
+  readonly #paces: Record<Side | "batches", Pace>;
+  #hints: (Hints & { readonly clusterId: bigint }) | null = null;
   readonly #clock: Clock;
   readonly #ctx: OperationContext;
   readonly #status: LinkStatus;
@@ -76,12 +89,22 @@ export class ReplicaLink implements AsyncDisposable {
 
   /** @internal Use `replica.sync()`. */
   constructor(local: Site, remote: Remote, owner: string, options: SyncOptions | undefined) {
-    const { requestTimeoutMs = 60_000, ...lifetime } = checkOptions("replica.sync", options, SYNC);
+    const {
+      requestTimeoutMs = 60_000,
+      compareIntervalMs = COMPARE_MS,
+      ...lifetime
+    } = checkOptions("replica.sync", options, SYNC);
     const { clock, random } = local.kv.store;
     this.#local = local;
     this.#remote = remote;
     this.#description = `the link of ${owner}`;
     this.#timeoutMs = requestTimeoutMs;
+    this.#compareMs = compareIntervalMs;
+    this.#paces = {
+      local: pagePace(clock, requestTimeoutMs),
+      remote: pagePace(clock, requestTimeoutMs),
+      batches: batchPace(clock, requestTimeoutMs),
+    };
     this.#clock = clock;
     this.#ctx = new OperationContext(clock, lifetime);
     this.#status = new LinkStatus(clock, this.#description);
@@ -196,25 +219,29 @@ export class ReplicaLink implements AsyncDisposable {
     const run: LinkRun = {
       ctx,
       timeoutMs: this.#timeoutMs,
+      batches: this.#paces.batches,
       onStall: (error) => void this.#status.failed(error, true),
-      onSkipped(error, records) {
-        const first = state.skipped?.first ?? error;
-        const isSeveral = state.skipped?.isSeveral === true || records > 1 || error.message !== first.message;
-        state.skipped = { first, isSeveral };
+      onSkipped(error, paths) {
+        const { first, path } = state.skipped ?? { first: error, path: paths[0] };
+        const isSeveral = state.skipped?.isSeveral === true || paths.some((other) => other !== path);
+        state.skipped = { first, path, isSeveral };
       },
     };
-    const local = new LinkEnd(this.#local, run, "the local store");
-    const remote = new LinkEnd(remoteSite, run, "the remote store");
+    const local = new LinkEnd(this.#local, run, "the local store", this.#paces.local);
+    const remote = new LinkEnd(remoteSite, run, "the remote store", this.#paces.remote);
     const feeds = await Promise.all([Feed.open(local, remote), Feed.open(remote, local)]);
     const checks = async (): Promise<never> => {
-      const retries = new Backoff(this.#local.kv.store.random, FIRST_SKIPPED_RETRY_MS, COMPARE_MS);
+      const hints = this.#hintsFor(local, remote);
+      await copyRecent({ local: feeds[0], remote: feeds[1] }, hints.position);
+      const longestRetryMs = Math.max(FIRST_SKIPPED_RETRY_MS, this.#compareMs);
+      const retries = new Backoff(this.#local.kv.store.random, FIRST_SKIPPED_RETRY_MS, longestRetryMs);
       for (let [compareAt, hasReported] = [this.#clock.now(), false]; ; await this.#pause(CHECK_MS, ctx)) {
         const waiters = Array.from(this.#waiters);
         this.#asked = Promise.withResolvers();
         if (this.#clock.now() >= compareAt || (state.skipped !== null && waiters.length > 0)) {
           [state.skipped, hasReported] = [null, false];
-          this.#checkSize(await compare(local, remote));
-          compareAt = this.#clock.now() + COMPARE_MS;
+          this.#checkSize(await compare(local, remote, hints));
+          compareAt = this.#clock.now() + this.#compareMs;
         }
         const time = this.#clock.wallClock();
         await this.#reportAfter(MAX_LAG_MS, "has been behind the writes", flush(feeds));
@@ -234,6 +261,15 @@ export class ReplicaLink implements AsyncDisposable {
     return await Promise.race([...feeds.map((feed) => feed.run()), checks()]);
   }
 
+  #hintsFor(local: LinkEnd, remote: LinkEnd): Hints {
+    const { clusterId } = remote.atStart;
+    if (this.#hints?.clusterId === clusterId) return this.#hints;
+    const position = new Position(new HintStore("position", local, remote, this.#ctx.signal));
+    const verified = new Verified(new HintStore("verified", local, remote, this.#ctx.signal));
+    this.#hints = { clusterId, position, verified };
+    return this.#hints;
+  }
+
   async #reportAfter<T>(ms: number, problem: string, work: Promise<T>): Promise<T> {
     const timer = this.#clock.after(ms, () => this.#status.failed(stalled(`it ${problem} for ${ms / 1_000} s`), true));
     return await work.finally(() => timer.cancel());
@@ -248,7 +284,7 @@ export class ReplicaLink implements AsyncDisposable {
   #checkSize(records: number): void {
     if (records <= MAX_RECORDS) return;
     logOf(this.#clock).warnOnce(
-      `${this.#description} compares ${records} records on each connection and every hour, and is meant for ${MAX_RECORDS}: put new data in another replica`,
+      `${this.#description} compares ${records} records on each connection and every ${this.#compareMs === COMPARE_MS ? "hour" : `${this.#compareMs} ms`}, and is meant for ${MAX_RECORDS}: put new data in another replica`,
       "QUORATE_REPLICA_SIZE",
       this.#description,
     );

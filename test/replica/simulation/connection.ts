@@ -16,6 +16,7 @@ import { Kv } from "../../../src/client/kv/kv.ts";
 import type { Command } from "../../../src/server/state-machine/command.ts";
 import type { KeyValue, RangeRequest, RangeResult, TxnRequest, TxnResult } from "../../../src/shared/wire/kv.ts";
 import { streamFrom, VirtualRandom } from "../../../src/simulator/virtual/random.ts";
+import { Network } from "./network.ts";
 import type { Process } from "./process.ts";
 import type { Site } from "./site.ts";
 import type { World } from "./world.ts";
@@ -51,6 +52,7 @@ export class Connection extends MemoryStore {
       this.faults.cutWatches(historyLost(reason));
     });
     world.connections.add(this);
+    if (plan.hasPoorNetworks && this.isRemote) this.#drawNetwork();
   }
 
   get isRemote(): boolean {
@@ -103,6 +105,18 @@ export class Connection extends MemoryStore {
   override close(): Promise<void> {
     this.#world.connections.delete(this);
     return super.close();
+  }
+
+  #drawNetwork(): void {
+    const world = this.#world;
+    const quality = {
+      bytesPerSecond: world.pick([300, 3_000, 30_000]),
+      bytesPerConnection: world.pick([1_000, 4_000, 20_000, Infinity]),
+      downMs: world.random.between(0, 2_000),
+    };
+    const network = new Network(this.clock, () => (world.isHealed ? null : quality));
+    network.onDrop = () => world.journal.reach("dropped connection");
+    network.attach(this);
   }
 
   async #awaitDelivery(kind: WatchKind): Promise<boolean> {

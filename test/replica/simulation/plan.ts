@@ -39,6 +39,8 @@ export interface Plan {
   readonly impatienceRate: number;
   /** Whether a client ends its watches when it sees a lower revision or another cluster ID. */
   readonly clientsDetectRestores: boolean;
+  /** Whether each connection to another site draws a bandwidth, and a number of bytes after which it drops. */
+  readonly hasPoorNetworks?: boolean;
 }
 
 export function pick<T>(random: SeededRandom, choices: readonly T[]): T {

@@ -2,10 +2,17 @@
 import { replica } from "../../../src/replica/index.ts";
 import { loadVariant } from "./load.ts";
 import { runSeed } from "./run-seed.ts";
-import { CLONED_MEMORY, FREQUENT_ROLLBACKS, MISTAKES, REJECTED_DESIGNS, SMALL_LIMITS } from "./variants.ts";
+import {
+  CLONED_MEMORY,
+  FREQUENT_ROLLBACKS,
+  MISTAKES,
+  POOR_NETWORKS,
+  REJECTED_DESIGNS,
+  SMALL_LIMITS,
+} from "./variants.ts";
 
 const [seed = "1", name] = process.argv.slice(2);
-const variant = [...REJECTED_DESIGNS, ...MISTAKES, FREQUENT_ROLLBACKS, SMALL_LIMITS, CLONED_MEMORY].find(
+const variant = [...REJECTED_DESIGNS, ...MISTAKES, FREQUENT_ROLLBACKS, SMALL_LIMITS, CLONED_MEMORY, POOR_NETWORKS].find(
   (candidate) => candidate.name === name,
 );
 if (name !== undefined && variant === undefined)

@@ -290,6 +290,17 @@ export const SMALL_LIMITS: Variant = {
   ],
 };
 
+/** Thin and short-lived links, which store their position after every key. */
+export const POOR_NETWORKS: Variant = {
+  name: "poor-networks",
+  plan: { hasPoorNetworks: true },
+  patches: [
+    ...SMALL_LIMITS.patches,
+    patch("sync/position.ts", "KEYS_PER_SAVE = 128", "KEYS_PER_SAVE = 1"),
+    patch("sync/compare.ts", "FIRST_PAGE_SIZE = 128", "FIRST_PAGE_SIZE = 2"),
+  ],
+};
+
 /** A copy of a site resumes its processes from a memory snapshot. That may lose writes, but the sites must still agree. */
 export const CLONED_MEMORY: Variant = {
   name: "cloned-memory",
