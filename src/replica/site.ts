@@ -97,9 +97,10 @@ export class Site {
     return { versions: others.map(versionsIn), token: tokenIn(first?.did === "get" ? first.entry : null).value };
   }
 
-  async token(options: CallOptions): Promise<Token> {
-    const { results } = await this.kv.if().then(get(TOKEN)).commit(options);
-    return tokenIn(results[0]?.did === "get" ? results[0].entry : null);
+  /** Also returns the store's revision at the read. */
+  async token(options: CallOptions): Promise<Token & { readonly readAt: number }> {
+    const { results, revision } = await this.kv.if().then(get(TOKEN)).commit(options);
+    return { ...tokenIn(results[0]?.did === "get" ? results[0].entry : null), readAt: revision };
   }
 
   /** Returns the token and the number of other keys, with the store's ID and its revision at the read. */

@@ -4,7 +4,6 @@
  */
 import { createHash } from "node:crypto";
 import type { Entry } from "../../client/kv/entry.ts";
-import type { ByteString } from "../../shared/wire/kv.ts";
 import type { HintStore } from "./hint-store.ts";
 import type { LinkEnd } from "./link-end.ts";
 
