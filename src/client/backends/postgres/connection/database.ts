@@ -21,6 +21,7 @@ import type { Connection, Row } from "./pg.ts";
 import { Pool, type Purpose } from "./pool.ts";
 import type { CallKind, Sharer, TakeWaiting } from "./queueing.ts";
 import type { Dialler } from "./target.ts";
+import { Transfers } from "./transfers.ts";
 
 /** The errors that reveal a deletion, which may not be durable yet. */
 const REVEALS_DELETION: readonly (string | undefined)[] = [RAISED.keyNotFound, RAISED.leaseNotFound];
@@ -84,6 +85,7 @@ export class Database {
   readonly pool: Pool;
   readonly #options: DatabaseOptions;
   readonly #outages: Outages;
+  readonly #transfers: Transfers;
   readonly #texts = new Map<string, string>();
   /** The connections whose last hint was not empty. */
   readonly #hinted = new WeakSet<Connection>();
@@ -94,6 +96,7 @@ export class Database {
     this.#options = options;
     this.schema = options.schema;
     this.#outages = new Outages(options.progress, options.clock);
+    this.#transfers = new Transfers(options.clock);
     this.pool = new Pool(options.dialler, options.clock, options.maxConnections, options.eagerConnections);
     this.identity.onChange(() => this.pool.renew());
   }
@@ -193,7 +196,7 @@ export class Database {
     ctx.beforeSending();
     attempt.isInFlight = true;
     let rows: readonly Row[];
-    const stopReporting = statement.onData && connection.onData(statement.onData);
+    const stopFollowing = this.#transfers.follow(connection, values, ctx, statement.onData);
     try {
       rows = await this.#query(connection, statement, [...values, seen]);
     } catch (error) {
@@ -208,7 +211,7 @@ export class Database {
       ctx.throwIfDone();
       return await this.#send(connection, statement, values, attempt, ctx);
     } finally {
-      stopReporting?.();
+      stopFollowing();
     }
     const body = new Reader(bytesOf(rows[0]?.[0]));
     const [clusterId, revision] = [body.bigint(), body.number()];
@@ -226,11 +229,10 @@ export class Database {
   async #query(connection: Connection, statement: Statement, values: readonly unknown[]): Promise<readonly Row[]> {
     const { name, hint = "", isProcedure = false, isWrite, changesKeys = isWrite && isProcedure } = statement;
     if (!changesKeys || hint === null || !connection.isOwnSession || (hint === "" && !this.#hinted.has(connection))) {
-      return await connection.query(
-        statement.text ?? this.#textOf(statement, values.length, false),
-        values,
-        `quorate_${name}${statement.maxResponseBytes ?? ""}`,
-      );
+      const text = statement.text ?? this.#textOf(statement, values.length, false);
+      // `end_stalled_clients` recognizes a statement by its first words.
+      const [mark, suffix] = this.#transfers.hasLongResponses ? ["/* slow link */ ", "_slow"] : ["", ""];
+      return await connection.query(mark + text, values, `quorate_${name}${statement.maxResponseBytes ?? ""}${suffix}`);
     }
     this.#hinted.add(connection);
     const text = this.#textOf(statement, values.length, true);

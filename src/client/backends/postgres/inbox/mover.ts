@@ -32,6 +32,8 @@ const STANDBY_FACTOR = 4;
 const CATCH_UP_MS = 1_000;
 const REPORT_MS = 30_000;
 const TIMEOUT_MS = 5_000;
+const BATCH_TIMEOUT_MS = 30_000;
+const MAX_ROW_TIMEOUT_MS = 240_000;
 /** The route of the rows that any client can move. */
 const ANY_CLIENT = "";
 const NO_TXN = { compare: [], success: [], failure: [] };
@@ -54,6 +56,8 @@ export class Mover implements TaskInbox {
   readonly #maxKeyLengths = new Map<string, number>();
   /** The reduced batch sizes of the task types that were full. */
   readonly #batchRows = new Map<string, number>();
+  /** The timeout of each route on which a single row took too long. */
+  readonly #rowTimeouts = new Map<string, number>();
   readonly #positions = new Set<() => number>();
   #hasConsumer = false;
   #busyUntil = 0;
@@ -220,15 +224,30 @@ export class Mover implements TaskInbox {
     for (const route of await this.#context.table.routes(ctx)) {
       if (!this.#canMove(route)) continue;
       this.#busyUntil = clock.now() + BUSY_MS;
-      hasMore = (await this.#moveBatch(route)) || hasMore;
+      hasMore = (await this.#movePaced(route)) || hasMore;
     }
     return hasMore;
   }
 
-  /** Returns false if polling should pause. A client that loses a race pauses, which leaves the backlog to the winner. */
-  async #moveBatch(route: string): Promise<boolean> {
-    using ctx = this.#operation(6 * TIMEOUT_MS);
+  /** After a timeout, as on a slow link, batches restart from one row, and grow while they are quick. One row gets more time. */
+  async #movePaced(route: string): Promise<boolean> {
     const maxRows = this.#batchRows.get(route) ?? BATCH_ROWS;
+    const timeoutMs = this.#rowTimeouts.get(route) ?? BATCH_TIMEOUT_MS;
+    using ctx = this.#operation(timeoutMs);
+    try {
+      return await this.#moveBatch(route, maxRows, ctx);
+    } finally {
+      if (ctx.isDone) {
+        this.#batchRows.set(route, 1);
+        if (maxRows === 1) this.#rowTimeouts.set(route, Math.min(2 * timeoutMs, MAX_ROW_TIMEOUT_MS));
+      } else if (ctx.spentMs > BATCH_TIMEOUT_MS / 4) {
+        this.#batchRows.set(route, Math.min(maxRows, this.#batchRows.get(route) ?? BATCH_ROWS));
+      } else this.#rowTimeouts.delete(route);
+    }
+  }
+
+  /** Returns false if polling should pause. A client that loses a race pauses, which leaves the backlog to the winner. */
+  async #moveBatch(route: string, maxRows: number, ctx: OperationContext): Promise<boolean> {
     // An expired ID must not make a row count as a duplicate.
     const { activity, maintenance } = this.#context.store;
     if (activity.isBehind) await maintenance.catchUp(TIMEOUT_MS, ctx);

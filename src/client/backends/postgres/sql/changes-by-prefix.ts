@@ -15,12 +15,11 @@ const MAX_SEARCHED_BYTES = 16_384;
  * The subqueries hide the revisions from the planner, which would otherwise plan each execution again.
  * `end_stalled_clients` recognizes the query by its first words.
  *
- * @param isPaced adds a parameter before `seen`, for the size of a page in bytes. It also changes the first words, because a
- * revision cannot be split, and on a slow link one may take longer than `end_stalled_clients` allows.
+ * @param isPaced adds a parameter before `seen`, for the size of a page in bytes
  */
 export function changesByPrefix({ id: s }: Schema, isPaced: boolean = false): string {
-  const [mark, maxBytes, seen] = isPaced ? ["/* slow link */ ", "$6::bigint", "$7"] : ["", MAX_CHANGES_BYTES, "$6"];
-  return `${mark}SELECT ${s}.changes(${Number.MAX_SAFE_INTEGER}, '{}', '{}', ${seen})::text e, NULL::text p, NULL::bigint r
+  const [maxBytes, seen] = isPaced ? ["$6::bigint", "$7"] : [MAX_CHANGES_BYTES, "$6"];
+  return `SELECT ${s}.changes(${Number.MAX_SAFE_INTEGER}, '{}', '{}', ${seen})::text e, NULL::text p, NULL::bigint r
 UNION ALL
 SELECT ${asBase64("string_agg(events, '')")}, encode(other, 'escape'), max(revision) FROM (
   SELECT *, sum(length(events)) OVER (ORDER BY revision GROUPS BETWEEN UNBOUNDED PRECEDING AND 1 PRECEDING) bytes FROM (

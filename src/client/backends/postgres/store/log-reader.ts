@@ -7,6 +7,7 @@ import type { ByteString, WatchEvent } from "../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { TransferSize } from "../../../drivers/transfer-size.ts";
 import type { Database, Response, Statement } from "../connection/database.ts";
+import { MIN_TRANSFER_BYTES } from "../connection/transfers.ts";
 import { changesByPrefix } from "../sql/changes-by-prefix.ts";
 import { MAX_CHANGES_BYTES } from "../sql/history.ts";
 import { MAX_PREFIX_BYTES } from "../sql/tables.ts";
@@ -17,8 +18,6 @@ const CHANGES: Statement = { name: "changes", isWrite: false, kind: "urgent" };
 const READ_TIMEOUT_MS = 5_000;
 /** A revision is read as a whole, and one that deletes a range can have 1 GiB. */
 const LARGE_READ_TIMEOUT_MS = 120_000;
-/** A shorter response, such as an error, says nothing about the link. */
-const MIN_TRANSFER_BYTES = 4 * 1024;
 /** How long a page should take on a slow link. */
 const PAGE_MS = 2_000;
 /** Pages follow the link's speed for this long after a slow or broken transfer. */
