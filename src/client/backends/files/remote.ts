@@ -1,6 +1,7 @@
 /** Code shared by the HTTP-based storages: options, timeouts, errors and resumable downloads. */
 import type { AgentOptions } from "node:https";
 import type { Readable } from "node:stream";
+import type { Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
@@ -102,19 +103,48 @@ export function contextOf({ signal }: StorageCall): OperationContext {
   return new OperationContext(nodeClock, signal && { signal });
 }
 
+/** Node reports only the end of a write, so an upload shows its progress in slices of this size. */
+const SLICE_BYTES = 256 * 1024;
+
+/** Tracks when an upload's socket last accepted data. */
+export class UploadProgress {
+  lastAt: number = Number.NEGATIVE_INFINITY;
+
+  /** The consumer must ask for a slice only when the socket has accepted the previous one. */
+  *slices(bytes: Uint8Array): Generator<Uint8Array, void, undefined> {
+    for (let at = 0; at < bytes.length; at += SLICE_BYTES) {
+      yield bytes.subarray(at, at + SLICE_BYTES);
+      this.lastAt = nodeClock.now();
+    }
+  }
+}
+
 /**
  * Awaits a step that depends only on the server, with a timeout. The step must not include time spent waiting for a
  * slow upload source or download reader, which would count towards the timeout.
+ * @param progress restarts the timeout
  */
-export async function fromServer<T>(step: Promise<T>, timeoutMs: number, ctx: OperationContext): Promise<T> {
+export async function fromServer<T>(
+  step: Promise<T>,
+  timeoutMs: number,
+  ctx: OperationContext,
+  progress?: UploadProgress,
+): Promise<T> {
   const { promise, resolve, reject } = Promise.withResolvers<T>();
-  const expire = (): void => reject(new Error(`no response within ${timeoutMs} ms`));
+  let isWaiting = true;
+  const expire = (): void => {
+    const remainingMs = progress === undefined ? 0 : progress.lastAt + timeoutMs - nodeClock.now();
+    if (remainingMs > 0 && isWaiting) timer = expireIn(remainingMs);
+    else reject(new Error(`no response within ${timeoutMs} ms`));
+  };
   // `soon` delays the expiry, so that a response that arrived during an event-loop stall is read first.
-  const timer = nodeClock.after(timeoutMs, () => nodeClock.soon(expire), true);
+  const expireIn = (ms: number): Scheduled => nodeClock.after(ms, () => nodeClock.soon(expire), true);
+  let timer = expireIn(timeoutMs);
   step.then(resolve, reject);
   try {
     return await ctx.race(promise);
   } finally {
+    isWaiting = false;
     timer.cancel();
   }
 }

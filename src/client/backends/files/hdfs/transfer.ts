@@ -8,7 +8,7 @@ import { Agent as SecureAgent } from "node:https";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { connectionFailed, fromServer, writeFailure } from "../remote.ts";
+import { connectionFailed, fromServer, UploadProgress, writeFailure } from "../remote.ts";
 import { errorOf } from "./responses.ts";
 import type { HdfsSettings } from "./settings.ts";
 
@@ -18,6 +18,7 @@ export class Transfer {
   readonly #ctx: OperationContext;
   readonly #request: ClientRequest;
   readonly #response: Promise<IncomingMessage>;
+  readonly #progress = new UploadProgress();
   #isSettled = false;
   /** Resumes an upload that waits for a chunk to be sent. */
   #resume: () => void = () => undefined;
@@ -56,6 +57,8 @@ export class Transfer {
         if (this.#isSettled) throw await this.#rejection(await this.#step(this.#response));
         sent = this.#send(chunk);
       }
+      if (!this.#isSettled) await this.#step(sent);
+      if (this.#isSettled) throw await this.#rejection(await this.#step(this.#response));
       await this.#finish(201);
     } finally {
       forget();
@@ -87,15 +90,20 @@ export class Transfer {
   #send(chunk: Uint8Array): Promise<void> {
     return new Promise((resolve) => {
       this.#resume = resolve;
-      this.#request.write(chunk, (error) => {
-        if (!error) resolve();
-      });
+      const slices = this.#progress.slices(chunk);
+      const writeNext = (error?: Error | null): void => {
+        if (error) return;
+        const { done, value } = slices.next();
+        if (done) resolve();
+        else this.#request.write(value, writeNext);
+      };
+      writeNext();
     });
   }
 
   async #step<T>(step: Promise<T>, timeoutMs = this.#settings.requestTimeoutMs): Promise<T> {
     try {
-      return await fromServer(step, timeoutMs, this.#ctx);
+      return await fromServer(step, timeoutMs, this.#ctx, this.#progress);
     } catch (error) {
       this.#request.destroy();
       this.#ctx.throwIfDone();

@@ -1,13 +1,17 @@
 /** Sends commands to one bucket through the AWS SDK, which signs and retries them. Adds timeouts and error codes. */
 import { createHash } from "node:crypto";
+import { Readable } from "node:stream";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { DEFAULT_CONNECT_TIMEOUT_MS } from "../../../drivers/connect.ts";
-import { DEFAULT_REQUEST_TIMEOUT_MS, fromServer, notFromServer, storageError } from "../remote.ts";
+import { DEFAULT_REQUEST_TIMEOUT_MS, fromServer, notFromServer, storageError, UploadProgress } from "../remote.ts";
 import { createClient } from "./client.ts";
 import type { S3Options } from "./options.ts";
 import { isFromS3, mayNeedChecksum, translate } from "./responses.ts";
-import type { Commands, S3Client, Sdk, SdkOutput } from "./sdk.ts";
+import type { Command, Commands, S3Client, Sdk, SdkOutput } from "./sdk.ts";
+
+/** A smaller body goes into the socket's buffer at once, so it shows no progress. */
+const MIN_TRACKED_BYTES = 256 * 1024;
 
 export class Bucket {
   readonly name: string;
@@ -77,12 +81,13 @@ export class Bucket {
       },
       { step: "build" },
     );
+    const progress = "Body" in input ? trackUpload(this.#client, command) : undefined;
     const request = new AbortController();
     const description = `${this.name}: ${name}${"Key" in input ? ` ${String(input.Key)}` : ""}`;
     let output: SdkOutput;
     try {
       const response = this.#client.send(command, { abortSignal: request.signal });
-      output = (await fromServer(response, timeoutMs, ctx)) as SdkOutput;
+      output = (await fromServer(response, timeoutMs, ctx, progress)) as SdkOutput;
     } catch (error) {
       request.abort();
       ctx.throwIfDone();
@@ -93,4 +98,21 @@ export class Bucket {
     if (this.#hasResponded) throw notFromServer(description, "S3", output.$metadata?.httpStatusCode ?? 200);
     throw storageError("FAILED_PRECONDITION", `${this.name} is not an S3 bucket: check the endpoint and its port`);
   }
+}
+
+/** Gives each attempt's body to Node's HTTP handler as a stream. The rest of the SDK sees a buffer, which it can sign and retry. */
+function trackUpload(client: S3Client, command: Command): UploadProgress | undefined {
+  if (client.config?.requestHandler?.metadata?.handlerProtocol !== "http/1.1") return undefined;
+  const progress = new UploadProgress();
+  command.middlewareStack.add(
+    (next) => (args) => {
+      const { request } = args;
+      if (!(request.body instanceof Uint8Array) || request.body.length <= MIN_TRACKED_BYTES) return next(args);
+      const body = Readable.from(progress.slices(request.body), { highWaterMark: 0 });
+      const copy = Object.create(Object.getPrototypeOf(request) as object) as object;
+      return next({ ...args, request: Object.assign(copy, request, { body }) });
+    },
+    { step: "deserialize", priority: "low" },
+  );
+  return progress;
 }

@@ -51,15 +51,19 @@ export interface Commands {
 
 type Handler = (args: {
   input: object;
-  request: { headers: Record<string, string> };
+  request: { headers: Record<string, string>; body?: unknown };
 }) => Promise<{ response?: { headers: Record<string, string> } }>;
 
-interface Command {
-  readonly middlewareStack: { add(middleware: (next: Handler) => Handler, options: { step: "build" }): void };
+export interface Command {
+  readonly middlewareStack: {
+    add(middleware: (next: Handler) => Handler, options: { step: "build" | "deserialize"; priority?: "low" }): void;
+  };
 }
 
 export interface S3Client {
-  readonly config: { readonly requestHandler: { readonly handle?: unknown } };
+  readonly config: {
+    readonly requestHandler: { readonly handle?: unknown; readonly metadata?: { readonly handlerProtocol?: string } };
+  };
   readonly middlewareStack: Command["middlewareStack"];
   send(command: object, options?: { abortSignal: AbortSignal }): Promise<unknown>;
 }
