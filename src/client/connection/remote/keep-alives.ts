@@ -5,8 +5,7 @@
  * another member. A slow stream stays open for a while, because a late response still extends the lease.
  *
  * A connection can die silently, as behind a load balancer, and pings take longer than a TTL to notice. After a renewal
- * has timed out, later ones on that connection are therefore also sent on a new one, until it responds again. So are
- * renewals that would wait behind a slow transfer.
+ * has timed out, later ones on that connection are therefore also sent on a new one, until it responds again.
  *
  * etcd's gRPC proxy forwards only the first request for a lease on a stream. It then renews the lease on its own
  * schedule, even for a client that hangs, and delays responses by up to a third of the TTL. Through the proxy, each
@@ -16,7 +15,7 @@ import type { Clock, Scheduled } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
 import type { LeaseId } from "../../../shared/wire/kv.ts";
 import { leaseKeepAlive, memberList } from "../../../shared/wire/methods.ts";
-import { CallFailure, type OutboundStream, sinceTransferMs } from "../channel.ts";
+import { CallFailure, type OutboundStream } from "../channel.ts";
 import type { LeaseRenewal } from "../store.ts";
 import { type Attempt, MIN_ATTEMPT_MS, metadataOf } from "./calls.ts";
 import type { Connected } from "./member.ts";
@@ -80,7 +79,7 @@ export class KeepAlives {
         () => this.#silent.delete(connected),
         () => this.#clock.now() - sentAt >= Math.max(MIN_ATTEMPT_MS, 0.9 * timeoutMs) && this.#silent.add(connected),
       );
-      if (!this.#silent.has(connected) && sinceTransferMs(connected.channel) > timeoutMs) return renewing;
+      if (!this.#silent.has(connected)) return renewing;
       return new Promise((resolve, reject) => {
         const finished = new AbortController();
         void renewing.then(resolve, reject).finally(() => finished.abort());
