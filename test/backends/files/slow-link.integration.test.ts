@@ -31,17 +31,16 @@ test("an S3 upload continues on a slow link, and fails on a dead one", { skip: m
 });
 
 test("an HDFS upload continues on a slow link, and fails on a dead one", async (t) => {
-  let stored = Buffer.alloc(0);
-  const dataNode = await mockServer(t, async (request, response) => {
-    stored = await buffer(request).catch(() => stored);
-    response.writeHead(201).end();
+  const stored: Buffer[] = [];
+  const dataNode = await mockServer(t, (request, response) => {
+    request.on("data", (chunk) => stored.push(chunk)).on("end", () => response.writeHead(201).end());
   });
   const link = await linkTo(t, Number(new URL(dataNode).port), 3 * MIB);
   const Location = `http://127.0.0.1:${link.port}`;
   const nameNode = await mockServer(t, (_request, response) => response.end(JSON.stringify({ Location })));
   const storage = hdfs(nameNode, { connectTimeoutMs: 60_000, requestTimeoutMs: 15_000 });
   await storage.write("f/a", whole());
-  assert.ok(contents.equals(stored));
+  assert.ok(contents.equals(Buffer.concat(stored)));
   link.isPaused = true;
   await assert.rejects(storage.write("f/b", whole()), { code: "UNAVAILABLE" });
 });
