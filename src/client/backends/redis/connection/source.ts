@@ -2,6 +2,7 @@
 import { isIP } from "node:net";
 import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { sharedLookup } from "../../../../shared/node/host-addresses.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import { grpcSettings } from "../../../connection/grpc/options.ts";
 import { type Encryption, encryptionOf } from "../../../connection/grpc/tls.ts";
@@ -54,7 +55,7 @@ export async function urlSource(text: unknown, options: RedisOptions): Promise<S
 function socketOptions(address: string, encryption: Encryption | null, seeds: readonly string[]): object {
   const { host, port } = splitAddress(address);
   // `Link` enforces the timeout, so the socket needs none.
-  const socket = { host, port, connectTimeout: 0 };
+  const socket = { host, port, connectTimeout: 0, lookup: sharedLookup };
   if (encryption === null) return socket;
   return {
     ...socket,
