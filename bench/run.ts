@@ -18,6 +18,7 @@ const programs = [
   "steps",
   "workflows",
   "replica",
+  "regions",
   "metrics",
   "isolated",
   "embedded",

@@ -31,6 +31,14 @@ export const FAULTS: readonly Fault[] = [
     "if (this.#isOwnMarker(kv, marker, before)) return kv.modRevision;",
     "",
   ),
+  fault(
+    "regions",
+    "leadership-never-returns",
+    /^the leader is not in the preferred region after 60 s$/,
+    "server/consensus/common/transfer.ts",
+    "startTransfer(s, leadership, best.id);",
+    "",
+  ),
   {
     name: "earliest-candidate-outranks-highest",
     demo: "election",

@@ -115,6 +115,7 @@ export const CONTENTS = [
     items: [
       "docs/production.md",
       "docs/operating.md",
+      "docs/regions.md",
       "docs/backup.md",
       "deploy/README.md",
       "deploy/systemd/README.md",

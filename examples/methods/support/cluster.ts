@@ -24,7 +24,12 @@ export async function startCluster(demo: Demo, engine: string = "raft"): Promise
   return (await startMembers(demo, ["a", "b", "c"], engine)) as [Member, Member, Member];
 }
 
-async function startMembers(demo: Demo, names: readonly string[], engine: string): Promise<Member[]> {
+export async function startMembers(
+  demo: Demo,
+  names: readonly string[],
+  engine: string,
+  priorities: Readonly<Record<string, number>> = {},
+): Promise<Member[]> {
   const initialCluster = await Promise.all(names.map(async (name) => ({ name, peerUrls: [await freeUrl()] })));
   const token = randomUUID().slice(0, 8);
   return await Promise.all(
@@ -33,6 +38,7 @@ async function startMembers(demo: Demo, names: readonly string[], engine: string
       const options: MemberOptions = {
         name,
         engine,
+        priority: priorities[name] ?? 0,
         dataDir: join(demo.directory, `${token}-${name}`),
         listenClientUrls: [url],
         advertiseClientUrls: [url],
