@@ -1,5 +1,6 @@
 /** What a link sends first, what it remembers, and that it does not rely on that. */
 import assert from "node:assert/strict";
+import { put } from "../../src/client/kv/conditions.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { replica } from "../../src/replica/index.ts";
 import { Network } from "./simulation/network.ts";
@@ -119,4 +120,20 @@ inSites("the key in a refused record's error can be deleted as printed", async (
   const { deleted } = await a.q.kv.delete(JSON.parse(/the key (".*") of the local store/.exec(message)[1]));
   assert.equal(deleted, 1);
   await syncOnce(a, hub);
+});
+
+inSites("changes that a watch cannot deliver within the time limit are copied in batches", async (sites) => {
+  const [a, hub, b] = [sites.site(), sites.site(), sites.site()];
+  await using link = a.shop.sync(across(sites, networkOf(sites, 1_000), hub).q);
+  const codes = new Set();
+  link.onError(({ code }) => codes.add(code));
+  await link.caughtUp();
+  await fill(b, "key", 50, 3_000);
+  const puts = await Array.fromAsync(b.q.kv.range({ prefix: PREFIX }), ({ key, value }) => put(key, value));
+  await hub.q.kv
+    .if()
+    .then(...puts)
+    .commit();
+  await link.caughtUp({ timeoutMs: 400_000 });
+  assert.deepEqual([await a.keys(), [...codes]], [await hub.keys(), ["TIMEOUT"]]);
 });

@@ -20,6 +20,8 @@ export class Position {
   readonly #store: HintStore;
   #stored: ByteString = "";
   #unsavedKeys = 0;
+  /** Since the last complete comparison. A long one saves less often, and a restart repeats at most a fifth of it. */
+  #comparedKeys = 0;
 
   constructor(store: HintStore) {
     this.#store = store;
@@ -41,13 +43,14 @@ export class Position {
 
   compared(path: ByteString, keys: number): void {
     this.path = path;
+    this.#comparedKeys += keys;
     this.#count(keys);
   }
 
   /** Call it after a complete comparison. */
   async rewind(): Promise<void> {
     this.path = "";
-    this.#unsavedKeys = 0;
+    this.#unsavedKeys = this.#comparedKeys = 0;
     if (this.#stored !== "") await this.save();
   }
 
@@ -59,6 +62,6 @@ export class Position {
 
   #count(keys: number): void {
     this.#unsavedKeys += keys;
-    if (this.#unsavedKeys >= KEYS_PER_SAVE) void this.save();
+    if (this.#unsavedKeys >= Math.max(KEYS_PER_SAVE, this.#comparedKeys / 5)) void this.save();
   }
 }

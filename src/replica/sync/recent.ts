@@ -37,7 +37,7 @@ export async function copyRecent(feeds: Record<Side, Feed>, position: Position):
   if (SIDES.every((side) => feeds[side].source.atStart.keys < FIRST_PAGE_SIZE)) return SIDES.forEach(follow);
   await position.load(feeds.local.source.run.ctx);
   const unknown = SIDES.filter((side) => position.revisions[side] > feeds[side].source.tokens.startRevision);
-  await Promise.all(unknown.map(async (side) => position.copied(side, await guess(feeds[side].source), 0)));
+  await Promise.all(unknown.map(async (side) => position.copied(side, await guess(feeds[side]), 0)));
   if (unknown.length > 0) void position.save();
   await Promise.all(
     SIDES.map(async (side) => {
@@ -59,7 +59,9 @@ export async function copyRecent(feeds: Record<Side, Feed>, position: Position):
 }
 
 /** If a store's position is unknown, or from before a restore, one page of its newest keys counts as recent. */
-async function guess(source: LinkEnd): Promise<number> {
+async function guess({ source, target }: Feed): Promise<number> {
+  // If a store is empty, all that the comparison lists is new.
+  if (source.atStart.keys === 0 || target.atStart.keys === 0) return source.tokens.startRevision;
   const { keys } = await list(source, { ...NEWEST_FIRST, maxModRevision: source.tokens.startRevision });
   return (keys.at(-1)?.revision ?? 1) - 1;
 }
