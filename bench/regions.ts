@@ -2,7 +2,7 @@
  * Measures five members in three regions for docs/regions.md: the latency of calls, the traffic between the regions, and
  * the loss and return of the leader's region.
  *
- *   npm run bench -- regions [--engine raft] [--calls 9] [--outages 3]
+ *   npm run bench -- regions [--engine raft] [--calls 15] [--outages 3]
  */
 import { randomBytes } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -19,7 +19,7 @@ import { table } from "./table.ts";
 const { values } = parseArgs({
   options: {
     engine: { type: "string", default: "raft" },
-    calls: { type: "string", default: "9" },
+    calls: { type: "string", default: "15" },
     outages: { type: "string", default: "3" },
   },
 });
