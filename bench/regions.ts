@@ -101,7 +101,7 @@ async function latenciesOf(from: Region, to: Region): Promise<Record<string, num
       q.kv.transaction(async (tx) => tx.put(name, (await tx.get(name))?.value ?? "")),
     ),
     "counter add": await medianMs(() => counter.add()),
-    "lock and unlock": await medianMs(() => q.lock(name).run(() => undefined)),
+    "lock and unlock": await medianMs(() => q.lock(name).run(() => Promise.resolve())),
     "queue send": await medianMs(() => q.queue(name).send("message")),
   };
   await using _worker = task.start();

@@ -22,7 +22,7 @@ test("a peer's next connection continues the check of its source address, which 
   const resolved = Promise.withResolvers<void>();
   const lookup = t.mock.method(dns, "lookup", (host, _options, done) => {
     if (host === "dead.test") done(new Error("EAI_AGAIN"));
-    else void resolved.promise.then(() => done(null, [{ address: "127.0.0.2", family: 4 }]));
+    else void resolved.promise.then(() => process.nextTick(done, null, [{ address: "127.0.0.2", family: 4 }]));
   });
   t.mock.method(dns.promises, "lookupService", () => Promise.reject(new Error("ENOTFOUND")));
 

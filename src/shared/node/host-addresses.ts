@@ -31,8 +31,8 @@ export async function addressesOf(host: string): Promise<LookupAddress[]> {
 /** Replaces a socket's default `lookup`. */
 export const sharedLookup: LookupFunction = (host, options, done) => {
   lookUp(host, options).then(
-    (found) => done(null, ...found),
-    (error: Error) => done(error, []),
+    (found) => process.nextTick(done, null, ...found),
+    (error: Error) => process.nextTick(done, error, []),
   );
 };
 
@@ -50,9 +50,9 @@ export class PeerAddresses {
     this.#resolve(host).then(
       (addresses) => {
         const first = this.#attempts++ % addresses.length;
-        done(null, [...addresses.slice(first), ...addresses.slice(0, first)]);
+        process.nextTick(done, null, [...addresses.slice(first), ...addresses.slice(0, first)]);
       },
-      (error: Error) => done(error, []),
+      (error: Error) => process.nextTick(done, error, []),
     );
   };
 
