@@ -49,6 +49,7 @@ export type ProfileName =
   | "lease expiry"
   | "repeated pauses"
   | "outages"
+  | "thin links"
   | "watches"
   | "quiet watches"
   | "paused watches"
