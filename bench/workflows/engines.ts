@@ -38,7 +38,7 @@ async function quorate(ports: Ports, { server, typeOptions = {} }: Subject): Pro
       (input: Input, task) =>
         run(input, {
           step: (step, act) => task.step(step, act),
-          receive: () => task.receive("go") as Promise<number>,
+          receive: () => task.receive<number>("go"),
           children: (inputs) => Promise.all(inputs.map((each, i) => task.call(`child ${i}`, child, each))),
         }),
       typeOptions,

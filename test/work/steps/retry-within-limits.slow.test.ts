@@ -86,7 +86,7 @@ test("retries finish after their key's concurrency is lowered to 1", async () =>
   const tasks = [await submit("a", 1), await submit("b", 1), await submit("c", 1)];
   await run(type.setLimits("k", { concurrency: 1 }));
   await run(Promise.all(tasks.map((task) => task.result())));
-  assert.equal([...seen.calls].sort().join(""), "aabbcc");
+  assert.equal(seen.calls.split("").sort().join(""), "aabbcc");
 });
 
 test("a later sleep and a cancellation free the key's slot", async () => {

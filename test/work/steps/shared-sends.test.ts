@@ -15,7 +15,7 @@ async function setUp(onCommit = (_ids, commit) => commit()) {
   type.start();
   for (const id of IDS) await run(type.submit(null, { id }));
   await world.advance(500);
-  const commits = [];
+  const commits: string[] = [];
   const txn = store.txn.bind(store);
   const idsIn = ({ success }) =>
     success.flatMap(({ type, request }) =>
