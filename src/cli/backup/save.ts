@@ -1,5 +1,6 @@
 /** Writes a backup file from a running cluster, a data directory or another `Source`. */
 
+import type { FileHandle } from "node:fs/promises";
 import type { Store } from "../../client/connection/store.ts";
 import { bytes } from "../../client/kv/codec.ts";
 import { Kv } from "../../client/kv/kv.ts";
@@ -72,28 +73,36 @@ export function keyspaceSource(keyspace: Keyspace): Source {
 }
 
 export async function save(path: string, source: Source, incomplete = false): Promise<Saved> {
-  const { revision, state } = source;
-  const writer = new BackupWriter();
-  let leased = 0;
+  const saved = Promise.withResolvers<Saved>();
   await replaceFile(path, {
     // The file contains all values and password hashes, so only its owner may read it.
     mode: 0o600,
-    async write(file) {
-      const leases = new Set<LeaseId>();
-      let text = writer.head(revision, state, { savedAt: Date.now(), ...(incomplete && { incomplete }) });
-      for await (const saved of source.keys()) {
-        if (saved.lease !== 0n) leased++;
-        for (const id of leasesOf(saved)) leases.add(id);
-        text += writer.key(saved);
-        if (text.length < CHUNK_CHARACTERS) continue;
-        await file.writeFile(text);
-        text = "";
-      }
-      await file.writeFile(text);
-      for await (const lines of leaseLines(writer, source, [...leases])) await file.writeFile(lines);
-      await file.writeFile(writer.end());
-    },
+    write: async (file) => saved.resolve(await writeBackup(file, source, incomplete)),
   });
+  return await saved.promise;
+}
+
+export async function writeBackup(
+  file: Pick<FileHandle, "writeFile">,
+  source: Source,
+  incomplete = false,
+): Promise<Saved> {
+  const { revision, state } = source;
+  const writer = new BackupWriter();
+  let leased = 0;
+  const leases = new Set<LeaseId>();
+  let text = writer.head(revision, state, { savedAt: Date.now(), ...(incomplete && { incomplete }) });
+  for await (const saved of source.keys()) {
+    if (saved.lease !== 0n) leased++;
+    for (const id of leasesOf(saved)) leases.add(id);
+    text += writer.key(saved);
+    if (text.length < CHUNK_CHARACTERS) continue;
+    await file.writeFile(text);
+    text = "";
+  }
+  await file.writeFile(text);
+  for await (const lines of leaseLines(writer, source, [...leases])) await file.writeFile(lines);
+  await file.writeFile(writer.end());
   return { keys: writer.keys, leased, revision, users: state.users.length, roles: state.roles.length };
 }
 

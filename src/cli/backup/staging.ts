@@ -101,7 +101,7 @@ export async function noteFailure(disk: Disk, directory: string, reason: string)
 }
 
 /** Returns the target's entries, or null if it does not exist. The files of an interrupted attempt are allowed. */
-async function requireEmpty(disk: Disk, { directory, flag }: Target): Promise<string[] | null> {
+export async function requireEmpty(disk: Disk, { directory, flag }: Target): Promise<string[] | null> {
   const names = await listIfPresent(disk, directory).catch((error: unknown) => {
     throw usageError(`${flag}: ${oneLine(error)}`);
   });

@@ -118,7 +118,7 @@ async function addUser({ client }: Admin, { user: name, passwordHash }: SavedUse
  * Enables authentication only if root has the saved password. With a random password from this or an earlier run, the
  * operator would be locked out.
  */
-async function enableAuth({ client, warn }: Admin, rootHash: string | null): Promise<void> {
+export async function enableAuth({ client, warn }: Admin, rootHash: string | null): Promise<void> {
   if ((await nullOn(client.call(auth.authStatus, {}), GrpcStatus.unimplemented))?.enabled === true) return;
   const target = await nullOn(client.call(exportState, {}), GrpcStatus.unimplemented);
   if (target?.users.find(({ name }) => name === ROOT)?.passwordHash === rootHash)
