@@ -4,6 +4,7 @@
  * it.
  */
 import type { Disk } from "../../environment.ts";
+import { isSeal, type Seal, sealedMessage } from "../../shared/wire/seal.ts";
 import { checksum } from "./checksum.ts";
 import { isDenied, isMissing, isNotDirectory, wrongDirectory } from "./errors.ts";
 import type { StorageIdentity } from "./storage.ts";
@@ -12,19 +13,33 @@ import { readWhole } from "./whole-file.ts";
 export const identityName = "identity";
 export const newIdentityName = "identity.new";
 const formatVersion = 1;
+/** Earlier releases refuse an unknown format, whereas they would repair an identity that is missing or damaged. */
+const sealedFormat = 2;
 const maxIdentityBytes = 4096;
 
-export function encodeIdentity(identity: StorageIdentity): Buffer {
-  const body = bodyOf(identity);
+export function encodeIdentity(identity: StorageIdentity, seal: Seal | null = null): Buffer {
+  const body = { ...bodyOf(identity), ...(seal !== null && { format: sealedFormat, seal }) };
   return Buffer.from(`${JSON.stringify({ ...body, checksum: checksumOf(body) })}\n`);
 }
 
 /** Decodes an identity file. Returns null if the content is damaged or has an unknown format. */
-export function decodeIdentity(bytes: Uint8Array): StorageIdentity | null {
+export function decodeIdentity(bytes: Uint8Array, seal: Seal | null = null): StorageIdentity | null {
   const { clusterId, memberId, engine } = parse(bytes);
   if (!isId(clusterId) || !isId(memberId) || typeof engine !== "string") return null;
   const identity = { clusterId: BigInt(`0x${clusterId}`), memberId: BigInt(`0x${memberId}`), engine };
-  return encodeIdentity(identity).equals(bytes) ? identity : null;
+  return encodeIdentity(identity, seal).equals(bytes) ? identity : null;
+}
+
+interface SealedIdentity {
+  readonly identity: StorageIdentity;
+  readonly seal: Seal;
+}
+
+function decodeSealed(bytes: Uint8Array): SealedIdentity | null {
+  const { seal } = parse(bytes);
+  if (!isSeal(seal)) return null;
+  const identity = decodeIdentity(bytes, seal);
+  return identity === null ? null : { identity, seal };
 }
 
 /**
@@ -82,15 +97,32 @@ export function describeIdentity(identity: StorageIdentity): string {
 /**
  * Reads the identity file. Returns "missing" if it does not exist, and "damaged" if it fails verification.
  * @throws QuorateError with code `DATA_DIR` if the path is not a directory, read permission is denied, or the directory
- * has another version's format
+ * is sealed or has another version's format
  */
 export async function readIdentityFile(
   disk: Disk,
   directory: string,
 ): Promise<StorageIdentity | "missing" | "damaged"> {
-  let bytes: Buffer;
+  const bytes = await readBytes(disk, directory);
+  if (bytes === "missing") return bytes;
+  const format = unsupportedFormat(bytes);
+  if (format === null) return decodeIdentity(bytes) ?? "damaged";
+  const sealed = decodeSealed(bytes);
+  if (sealed !== null) throw wrongDirectory(sealedMessage(directory, sealed.seal));
+  throw wrongDirectory(
+    `${directory} has the format ${format}, and this version of quorate reads format ${formatVersion}: use the version that wrote it`,
+  );
+}
+
+/** Returns null unless the directory is sealed. */
+export async function readSealedIdentity(disk: Disk, directory: string): Promise<SealedIdentity | null> {
+  const bytes = await readBytes(disk, directory);
+  return bytes === "missing" ? null : decodeSealed(bytes);
+}
+
+async function readBytes(disk: Disk, directory: string): Promise<Buffer | "missing"> {
   try {
-    bytes = await readWhole(disk, `${directory}/${identityName}`, maxIdentityBytes);
+    return await readWhole(disk, `${directory}/${identityName}`, maxIdentityBytes);
   } catch (error) {
     if (isMissing(error)) return "missing";
     if (isNotDirectory(error))
@@ -99,18 +131,22 @@ export async function readIdentityFile(
       throw wrongDirectory(`cannot use ${directory} as data directory: this user has no read permission`, error);
     throw error;
   }
-  const format = unsupportedFormat(bytes);
-  if (format === null) return decodeIdentity(bytes) ?? "damaged";
-  throw wrongDirectory(
-    `${directory} has the format ${format}, and this version of quorate reads format ${formatVersion}: use the version that wrote it`,
-  );
 }
 
 /** Writes the identity file atomically. */
-export async function writeIdentityFile(disk: Disk, directory: string, identity: StorageIdentity): Promise<void> {
+export async function writeIdentityFile(
+  disk: Pick<Disk, "open" | "rename" | "syncDirectory">,
+  directory: string,
+  identity: StorageIdentity,
+  seal: Seal | null = null,
+): Promise<void> {
+  const bytes = encodeIdentity(identity, seal);
+  if (bytes.length > maxIdentityBytes)
+    throw wrongDirectory(
+      `the seal of ${directory} has ${bytes.length} bytes, and the limit is ${maxIdentityBytes}: give a shorter target`,
+    );
   const file = await disk.open(`${directory}/${newIdentityName}`, "write");
   try {
-    const bytes = encodeIdentity(identity);
     await file.truncate(bytes.length);
     await file.writeAndSync([bytes], 0);
   } finally {

@@ -4,7 +4,7 @@
  */
 import type { Disk, GroupId } from "../../environment.ts";
 import { asError, isBusy, wrongDirectory } from "./errors.ts";
-import { identityName, readIdentityFile } from "./identity.ts";
+import { identityName, readIdentityFile, readSealedIdentity } from "./identity.ts";
 import { logName, type StorageEnvironment, snapshotsName } from "./open-storage.ts";
 import { recoverLog } from "./recover.ts";
 import { Snapshots } from "./snapshots.ts";
@@ -33,7 +33,7 @@ export async function readDirectory(
   directory: string,
   group: GroupId,
 ): Promise<DirectoryContent> {
-  const identity = await readStoredIdentity(disk, directory);
+  const identity = await readIdentityDespiteSeal(disk, directory);
   const storedTail = await readTail(disk, directory);
   const lock = await lockForReading(disk, directory);
   try {
@@ -79,6 +79,11 @@ export async function readStoredIdentity(disk: Disk, directory: string): Promise
   const copy = await readTail(disk, directory);
   if (copy === null) throw wrongDirectory(`${directory} contains no member data: ${identityName} is ${stored}`);
   return copy.identity;
+}
+
+/** Like `readStoredIdentity`, for a caller that leaves the data unchanged. */
+export async function readIdentityDespiteSeal(disk: Disk, directory: string): Promise<StorageIdentity> {
+  return (await readSealedIdentity(disk, directory))?.identity ?? (await readStoredIdentity(disk, directory));
 }
 
 /**

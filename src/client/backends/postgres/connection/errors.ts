@@ -4,7 +4,7 @@ import { etcdErrors } from "../../../../shared/wire/etcd-errors.ts";
 import { BlockedError } from "../../../connection/errors.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
-import { FLUSH_DENIED, RAISED } from "../sql/schema.ts";
+import { FLUSH_DENIED, RAISED, SEALED } from "../sql/schema.ts";
 import { MAX_KEY_BYTES } from "../store/wire.ts";
 import { storeRemedy } from "./denials.ts";
 
@@ -70,6 +70,11 @@ export function isMissing(error: unknown): boolean {
   return /^(3D000|3F000|42P01|42883)$/.test(sqlStateOf(error) ?? "");
 }
 
+/** Whether a classified error says that the schema is sealed. */
+export function isSealed(error: unknown): boolean {
+  return error instanceof QuorateError && sqlStateOf(error.cause) === SEALED;
+}
+
 /** Whether a connection was refused because the server, the role, the database or PgBouncer has too many. */
 export function isOverLimit(error: unknown): boolean {
   return sqlStateOf(error) === "53300" || messageOf(error).includes("max_client_conn");
@@ -116,6 +121,8 @@ export function classify(error: unknown, server: string): QuorateError {
     new QuorateError(code, status, `${message}; ${remedy}`, { cause: error });
   const known = STORE_ERRORS[state];
   if (known !== undefined) return known();
+  if (state === SEALED)
+    return new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause: error });
   if (state === RAISED.guarded) {
     const remedy = "end that transaction, or wait for longer than guardTimeoutMs";
     return new BlockedError(`an open SQL transaction guards a key that this would delete; ${remedy}`, error);

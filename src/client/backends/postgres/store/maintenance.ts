@@ -6,6 +6,7 @@ import { messageOf } from "../../../context/error-message.ts";
 import { type EndSignal, OperationContext } from "../../../context/operation-context.ts";
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
 import type { Database, Statement } from "../connection/database.ts";
+import { isSealed } from "../connection/errors.ts";
 import type { Activity } from "./activity.ts";
 import type { Guards } from "./guards.ts";
 import type { Poller, PollResult } from "./poller.ts";
@@ -70,7 +71,12 @@ export class Maintenance {
     for (let stopAt: number | undefined; (await poller.poll(ctx)).expiryMs === 0; ) {
       const isRepeat = stopAt !== undefined;
       stopAt ??= clock.now() + Math.min(limitMs, ctx.remainingMs / 2);
-      const hasMore = (await this.expireLeases(ctx)) === 0;
+      const dueMs = await this.expireLeases(ctx).catch((error: unknown) =>
+        isSealed(error) ? null : Promise.reject(error),
+      );
+      // A sealed store stays readable. The background work reports the seal.
+      if (dueMs === null) return;
+      const hasMore = dueMs === 0;
       if (clock.now() >= stopAt || (this.#isGuarded && !hasMore)) return;
       if (isRepeat && !hasMore) await ctx.sleep(BACKLOG_PAUSE_MS);
     }
