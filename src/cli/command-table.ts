@@ -117,6 +117,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       "restore a backup into a cluster or PostgreSQL",
       async () => (await import("./commands/backup.ts")).addRestore,
     ],
+    ["unseal", "make the source of a move writable again", async () => (await import("./seal/command.ts")).addUnseal],
     [
       "migrate",
       "create or upgrade the schema in PostgreSQL, or print its SQL",
