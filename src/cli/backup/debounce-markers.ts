@@ -3,7 +3,7 @@
  * two in one transaction if they had the same revision, and otherwise in different ones.
  */
 import type { ByteString } from "../../shared/wire/kv.ts";
-import type { SavedKey } from "./format.ts";
+import { modRevisionOf, type SavedKey } from "./format.ts";
 import { debouncedRecordOf } from "./key-layouts.ts";
 
 export class DebounceMarkers {
@@ -19,18 +19,19 @@ export class DebounceMarkers {
       return true;
     }
     const marker = this.#unpaired.get(saved.key);
-    if (marker === undefined || revisionOf(marker) !== revisionOf(saved)) return false;
+    if (marker === undefined || modRevisionOf(marker) !== modRevisionOf(saved)) return false;
     this.#unpaired.delete(saved.key);
     this.#pairs.push(marker, saved);
     return true;
   }
 
-  /** Returns the pairs of marker and record, followed by the other markers. */
+  /** Removes and returns the pairs of marker and record, once they have `minKeys` keys. */
+  takePairs(minKeys: number): SavedKey[] {
+    return this.#pairs.length < minKeys ? [] : this.#pairs.splice(0);
+  }
+
+  /** Returns the remaining pairs, followed by the other markers. */
   keys(): SavedKey[] {
     return [...this.#pairs, ...this.#unpaired.values()];
   }
-}
-
-function revisionOf({ createRevision, modRevision = createRevision }: SavedKey): number {
-  return modRevision;
 }

@@ -23,6 +23,10 @@ export interface SavedKey {
   readonly lease: LeaseId;
 }
 
+export function modRevisionOf({ createRevision, modRevision = createRevision }: SavedKey): number {
+  return modRevision;
+}
+
 export interface SavedUser {
   readonly user: string;
   /** An empty string if the user has no password. Null if the source cluster does not export password hashes. */

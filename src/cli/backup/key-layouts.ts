@@ -55,6 +55,26 @@ export function debouncedRecordOf({ key, value }: SavedKey): ByteString | null {
   return prefix === undefined ? null : `${prefix}t/${value.slice(1, -1)}`;
 }
 
+/** Returns the prefix of the task type that a key belongs to, or null. */
+export function taskTypeOf({ key }: SavedKey): ByteString | null {
+  return /^task\/.+?\/\//s.exec(key)?.[0] ?? null;
+}
+
+/**
+ * Names the list of finished tasks in which this key's revision is the task's position, or returns null. `keepLatest`
+ * orders the records of each state, and listings also order the histories of failed and cancelled tasks.
+ */
+export function finishedListOf({ key, value }: SavedKey): ByteString | null {
+  const [, prefix, kind] = /^(task\/.+\/\/(t|n\/failed|n\/cancelled)\/)[^/]+$/s.exec(key) ?? [];
+  if (kind !== "t") return prefix ?? null;
+  const state = /^\{"state":"(done|failed|cancelled)"/.exec(value)?.[1];
+  return state === undefined ? null : `${prefix}${state}`;
+}
+
+export function isFileEntry({ key }: Pick<SavedKey, "key">): boolean {
+  return /^files\/.+\/\/f\//s.test(key);
+}
+
 export function isBlockIdCounter({ key }: SavedKey): boolean {
   return /^ids\/.+\/\/next$/s.test(key);
 }

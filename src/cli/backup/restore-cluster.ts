@@ -11,6 +11,7 @@ import { memberList } from "../../shared/wire/methods.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import { hexId } from "../format/table.ts";
 import { type Admin, nullOn } from "./admin.ts";
+import { MERGE_RISK, warnOfExistingWork } from "./content-warnings.ts";
 import { type BackupMetadata, formatCount, type SavedKey } from "./format.ts";
 import { onInterruption } from "./interruption.ts";
 import { restore, warnAbout } from "./restore.ts";
@@ -47,7 +48,7 @@ export async function restoreCluster(
     ),
   );
   const revision = await revisionFor(target, backup, flags);
-  if (!merge) await requireNewCluster(target);
+  await (merge ? warnOfExistingWork(store, warn) : requireNewCluster(target));
   if (revision !== 0) await raiseRevision(target, revision, !merge || flags.revision !== undefined);
 
   const result = await restore(store, saved, { overwrite: merge, leases: backup.leases }).catch((error: unknown) => {
@@ -85,10 +86,10 @@ async function isSourceOf({ client }: Target, backup: BackupMetadata): Promise<b
 }
 
 /**
- * Throws unless all members have started and the cluster has no keys. A member that has not started may still have an
+ * Throws unless all members have started. A member that has not started may still have an
  * older cluster's directory, possibly one that predates bootstrap IDs.
  */
-async function requireNewCluster({ client, store }: Target): Promise<void> {
+export async function requireStartedMembers({ client }: Admin): Promise<void> {
   for (let attempt = 1; ; attempt++) {
     const { members } = await client.call(memberList, { linearizable: true });
     // A member without a name has not started: each member publishes its name soon after it starts.
@@ -101,9 +102,13 @@ async function requireNewCluster({ client, store }: Target): Promise<void> {
       );
     await sleep(RETRY_MS);
   }
-  const keys = await Kv.on(store).count({ prefix: "" });
+}
+
+async function requireNewCluster(target: Target): Promise<void> {
+  await requireStartedMembers(target);
+  const keys = await Kv.on(target.store).count({ prefix: "" });
   if (keys > 0)
     throw usageError(
-      `the cluster has ${formatCount(keys)}: restore into an empty cluster, or use --merge. To finish an interrupted restore, with its users and authentication, use --merge --users`,
+      `the cluster has ${formatCount(keys)}: restore into an empty cluster, with new data directories. ${MERGE_RISK}. To finish an interrupted restore of the same file, with its users and authentication, use --merge --users`,
     );
 }

@@ -16,9 +16,11 @@ import {
   isBlockIdCounter,
   isRegistration,
   leasesOf,
+  taskTypeOf,
   valueWithLeases,
   waitQueueOf,
 } from "./key-layouts.ts";
+import { LatestTasks } from "./latest-tasks.ts";
 
 /** Transaction limits, below the members' defaults of 128 operations and 1.5 MiB. An even count keeps pairs together. */
 const MAX_TXN_KEYS = 100;
@@ -43,6 +45,8 @@ export interface RestoreResult {
    */
   readonly skipped: number;
   readonly hasBlockIds: boolean;
+  /** Set if only this many of the latest finished tasks of some type and state have kept their order. */
+  readonly orderedTasks?: number;
 }
 
 export async function restore(
@@ -53,31 +57,45 @@ export async function restore(
   const writer = new KeyWriter(store, options);
   const waiters: SavedKey[] = [];
   const markers = new DebounceMarkers();
+  const latest = new LatestTasks();
   let total = 0;
   let hasBlockIds = false;
-  const unordered = async function* (): AsyncGenerator<SavedKey, void, undefined> {
+  const inWriteOrder = async function* (): AsyncGenerator<SavedKey | null, void, undefined> {
+    let lastType: string | null = null;
     for await (const savedKey of saved) {
       total++;
       hasBlockIds ||= isBlockIdCounter(savedKey);
-      if (isRegistration(savedKey) || markers.hold(savedKey)) continue;
-      if (waitQueueOf(savedKey) === null) yield savedKey;
-      else waiters.push(savedKey);
+      const type = taskTypeOf(savedKey);
+      if (type !== lastType && latest.isFull) yield* separated(latest.takeRounds());
+      lastType = type;
+      if (isRegistration(savedKey)) continue;
+      if (markers.hold(savedKey)) await writePairs(writer, markers.takePairs(MAX_TXN_KEYS));
+      else if (waitQueueOf(savedKey) !== null) waiters.push(savedKey);
+      else for (const due of latest.exchange(savedKey)) yield due;
     }
+    yield* separated(latest.takeRounds());
   };
   try {
-    for await (const batch of pacedBatches(unordered(), store.clock)) await writer.write(batch);
-    // A smaller batch could separate a pair.
-    for await (const batch of batches(markers.keys())) await writer.write(batch);
-    for (const round of rounds(waiters)) {
-      for await (const batch of pacedBatches(round, store.clock)) await writer.write(batch);
-    }
+    for await (const batch of pacedBatches(inWriteOrder(), store.clock)) await writer.write(batch);
+    await writePairs(writer, markers.keys());
+    for await (const batch of pacedBatches(separated(rounds(waiters)), store.clock)) await writer.write(batch);
   } catch (error) {
     if (hasCode(error, "CALL")) throw error;
     throw callError(
       `${oneLine(error)}; ${formatCount(writer.keys)} restored before that: run it again with --merge --users${timeoutRemedy(error)}`,
     );
   }
-  return { keys: writer.keys, skipped: total - writer.keys, hasBlockIds };
+  return {
+    keys: writer.keys,
+    skipped: total - writer.keys,
+    hasBlockIds,
+    ...(latest.ordered !== null && { orderedTasks: latest.ordered }),
+  };
+}
+
+/** Uses full batches, because a smaller one could separate a pair. */
+async function writePairs(writer: KeyWriter, keys: readonly SavedKey[]): Promise<void> {
+  for await (const batch of batches(keys)) await writer.write(batch);
 }
 
 /** Returns the end of the message for a batch that timed out, which a single large value can on a slow link. */
@@ -85,7 +103,15 @@ export function timeoutRemedy(error: unknown): string {
   return hasCode(error, "TIMEOUT", "OUTCOME_UNKNOWN") ? "; on a slow link, raise --command-timeout" : "";
 }
 
-export function warnAbout({ skipped, hasBlockIds }: RestoreResult, warn: (message: string) => void): void {
+export function warnAbout(
+  { skipped, hasBlockIds, orderedTasks }: RestoreResult,
+  warn: (message: string) => void,
+): void {
+  if (orderedTasks !== undefined)
+    warn(
+      `the latest ${orderedTasks} finished tasks of each type and state keep their order, and older ones do not: ` +
+        "a higher keepLatest deletes the older ones out of order; if that matters, rely on keepMs until they have expired",
+    );
   if (skipped > 0)
     warn(`skipped ${formatCount(skipped, "leased key")}: expired, already present, or registering a service instance`);
   if (hasBlockIds)
@@ -231,9 +257,16 @@ function rounds(waiters: readonly SavedKey[]): SavedKey[][] {
   return all;
 }
 
+/** Keys to write. A null ends the current batch. */
+type BatchInput = AsyncIterable<SavedKey | null> | Iterable<SavedKey | null>;
+
+function separated(groups: readonly SavedKey[][]): (SavedKey | null)[] {
+  return groups.flatMap((group) => [null, ...group]);
+}
+
 /** Like `batches`, but sizes each batch by the time that the consumer took for the earlier ones. */
 export async function* pacedBatches(
-  keys: AsyncIterable<SavedKey> | Iterable<SavedKey>,
+  keys: BatchInput,
   clock: Clock,
   maxKeys: number = MAX_TXN_KEYS,
 ): AsyncGenerator<SavedKey[], void, undefined> {
@@ -253,20 +286,20 @@ function bytesOf({ key, value }: SavedKey): number {
 
 /** Groups keys into batches that each fit into one transaction. */
 async function* batches(
-  keys: AsyncIterable<SavedKey> | Iterable<SavedKey>,
+  keys: BatchInput,
   maxKeys: number = MAX_TXN_KEYS,
   limit: { readonly bytes: number } = { bytes: MAX_TXN_BYTES },
 ): AsyncGenerator<SavedKey[], void, undefined> {
   let batch: SavedKey[] = [];
   let size = 0;
   for await (const savedKey of keys) {
-    const length = bytesOf(savedKey);
-    if (batch.length === maxKeys || (batch.length > 0 && size + length > limit.bytes)) {
+    const length = savedKey === null ? 0 : bytesOf(savedKey);
+    if (batch.length > 0 && (savedKey === null || batch.length === maxKeys || size + length > limit.bytes)) {
       yield batch;
       batch = [];
       size = 0;
     }
-    batch.push(savedKey);
+    if (savedKey !== null) batch.push(savedKey);
     size += length;
   }
   if (batch.length > 0) yield batch;

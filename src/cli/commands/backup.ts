@@ -44,7 +44,9 @@ export function addBackup(program: Command, terminal: Terminal): void {
     const surroundings = createCommandContext(terminal, command);
     const { clusterSource, keyspaceSource, save } = await import("../backup/save.ts");
     const { readClusterState, UNREADABLE_USERS } = await import("../backup/users.ts");
-    const saveFrom = async (source: Source, shortfall: Shortfall | null): Promise<void> => {
+    const { warningOfFiles } = await import("../backup/content-warnings.ts");
+    const saveFrom = async (from: Source, shortfall: Shortfall | null): Promise<void> => {
+      const source: Source = { ...from, keys: () => warningOfFiles(from.keys(), warningsTo(terminal)) };
       const saved = await saveUnlessIncomplete(file, shortfall, (to) => save(to, source, shortfall !== null));
       report(
         surroundings,
@@ -94,8 +96,13 @@ export function addRestore(program: Command, terminal: Terminal): void {
   addClientOptions(command).action(async (file: string, flags: RestoreFlags) => {
     const surroundings = createCommandContext(terminal, command);
     const backup = await verifyBackup(linesOf(file), file);
-    const read = (): AsyncIterable<SavedKey> => readBackup(linesOf(file), file);
+    const { warningOfFiles } = await import("../backup/content-warnings.ts");
     const warn = warningsTo(terminal);
+    let passes = 0;
+    const read = (): AsyncIterable<SavedKey> => {
+      const keys = readBackup(linesOf(file), file);
+      return passes++ === 0 ? warningOfFiles(keys, warn) : keys;
+    };
     const postgres = postgresOf(command, terminal);
     if (backup.incomplete) warn(incompleteWarning(file));
     if (postgres !== null) {

@@ -3,6 +3,7 @@ import { Loader } from "../../client/backends/postgres/admin/loader.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import type { KeyValue, LeaseId } from "../../shared/wire/kv.ts";
+import { MERGE_RISK, warnOfExistingWork } from "../backup/content-warnings.ts";
 import { type BackupMetadata, formatCount, type SavedKey } from "../backup/format.ts";
 import { isBlockIdCounter, isRegistration, valueWithLeases } from "../backup/key-layouts.ts";
 import { pacedBatches, type RestoreResult, timeoutRemedy, warnAbout } from "../backup/restore.ts";
@@ -28,13 +29,18 @@ export async function restorePostgres(
   const requested = flags.revision === undefined ? null : checkedRevision(backup, flags.revision);
   const order = await revisionsOf(read());
   // Connecting creates the schema, removes expired keys, and raises the revision if the server has lost writes.
-  await (await connectPostgres(target)).close();
+  const q = await connectPostgres(target);
+  try {
+    if (flags.merge === true) await warnOfExistingWork(q.store, warn);
+  } finally {
+    await q.close();
+  }
   using admin = await connectAdmin(target);
   const loader = await Loader.begin(admin);
   const existing = flags.merge === true ? 0 : await loader.countKeys();
   if (existing > 0) {
     throw usageError(
-      `the schema ${admin.schema.id} has ${formatCount(existing)}: restore into another --schema, or overwrite with --merge`,
+      `the schema ${admin.schema.id} has ${formatCount(existing)}: restore into another --schema, or, if this one holds only a rehearsal, first run DROP SCHEMA ${admin.schema.id} CASCADE. ${MERGE_RISK}`,
     );
   }
   const first = 1 + Math.max(loader.revision, requested ?? automaticRevision(backup, loader.revision, warn));

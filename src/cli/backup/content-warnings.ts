@@ -1,0 +1,42 @@
+/** Warnings that depend on the kinds of keys in a backup or its target. */
+import type { Store } from "../../client/connection/store.ts";
+import { Kv } from "../../client/kv/kv.ts";
+import { GrpcStatus } from "../../errors.ts";
+import { type Admin, nullOn } from "./admin.ts";
+import type { SavedKey } from "./format.ts";
+import { isFileEntry } from "./key-layouts.ts";
+
+type Keys = AsyncIterable<SavedKey> | Iterable<SavedKey>;
+
+const WORK_PREFIXES = ["queue/", "saga/", "schedule/", "task/", "tcc/", "topic/"];
+
+export const MERGE_RISK =
+  "--merge keeps the target's old messages and task records, so finished and cancelled tasks can run again";
+
+/** Passes the keys through, and warns at the first one that describes a file. */
+export async function* warningOfFiles(keys: Keys, warn: Admin["warn"]): AsyncGenerator<SavedKey, void, undefined> {
+  let hasWarned = false;
+  for await (const saved of keys) {
+    if (!hasWarned && isFileEntry(saved)) {
+      hasWarned = true;
+      warn(
+        "a backup has the metadata of files, but not their contents, which stay in their storage (with start(), DATA_DIR/files by default): " +
+          "keep using that storage, or copy it to the new DATA_DIR/files",
+      );
+    }
+    yield saved;
+  }
+}
+
+/** Warns if the target of a merge has work. The backup may have none, because its source has since finished it all. */
+export async function warnOfExistingWork(target: Store, warn: Admin["warn"]): Promise<void> {
+  const counts = await Promise.all(
+    WORK_PREFIXES.map((prefix) => nullOn(Kv.on(target).count({ prefix }), GrpcStatus.permissionDenied)),
+  );
+  const found = WORK_PREFIXES.filter((_, at) => (counts[at] ?? 0) > 0);
+  if (found.length === 0) return;
+  warn(
+    `the target has keys under ${found.join(", ")}. ${MERGE_RISK}. ` +
+      "Unless those keys are unrelated to the backup, or come from an interrupted restore of the same file, start no worker here, and restore into an empty target",
+  );
+}
