@@ -117,6 +117,11 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       "restore a backup into a cluster or PostgreSQL",
       async () => (await import("./commands/backup.ts")).addRestore,
     ],
+    [
+      "move",
+      "move a whole store to a directory, PostgreSQL or a cluster",
+      async () => (await import("./move/command.ts")).addMove,
+    ],
     ["unseal", "make the source of a move writable again", async () => (await import("./seal/command.ts")).addUnseal],
     [
       "migrate",

@@ -1,0 +1,79 @@
+/** Tells the operator what stays behind, what to change after a move, and what to do after a failure. */
+import { join } from "node:path";
+import { formatByteSize } from "../../shared/wire/byte-size.ts";
+import { formatCount } from "../backup/format.ts";
+import { oneLine } from "../failure.ts";
+import type { Location } from "./location.ts";
+import type { Survey } from "./survey.ts";
+
+export interface Outcome {
+  readonly state: "checked" | "moved" | "already moved";
+  readonly keys: number;
+  readonly survey: Survey;
+}
+
+export function leftBehind(from: Location, to: Location, { files, state: { users, roles } }: Survey): string[] {
+  const warnings: string[] = [];
+  if (files > 0) {
+    const folder = from.kind === "directory" ? `, by default ${join(from.name, "files")}` : "";
+    warnings.push(
+      `the contents of ${formatCount(files, "file")} stay in their storage${folder}; only the metadata moves`,
+    );
+  }
+  if (to.kind === "postgres" && users.length + roles.length > 0)
+    warnings.push(
+      `${formatCount(users.length, "user")} and ${formatCount(roles.length, "role")} stay behind: PostgreSQL's own roles control access to the whole schema`,
+    );
+  if (from.kind === "cluster")
+    warnings.push("a cluster cannot be sealed: the move fails if a client writes to the source during the copy");
+  return warnings;
+}
+
+export function describeOutcome(from: Location, to: Location, { state, keys, survey }: Outcome): string {
+  const route = `from ${from.name} to ${to.name}`;
+  if (state === "checked")
+    return `would move ${formatCount(keys)} (${formatByteSize(survey.bytes)}) ${route}; nothing was changed\n`;
+  const lines = [
+    state === "moved"
+      ? `moved and verified ${formatCount(keys)} ${route}`
+      : `already moved ${route}; nothing was changed`,
+    from.kind === "cluster"
+      ? "The source is not sealed: stop its members now, or a forgotten worker will repeat work there."
+      : "The source is sealed, and keeps its data.",
+    `In the application, use ${openingOf(to)}.`,
+  ];
+  if (survey.files > 0) {
+    const copy = to.kind === "directory" ? `, or copy them to ${join(to.name, "files")}` : "";
+    lines.push(`Give q.files() the storage that holds the files' contents${copy}.`);
+  }
+  if (from.kind === "postgres")
+    lines.push(
+      "inTransaction() and the SQL functions work only in the database that holds the store: change the code that uses them.",
+    );
+  if (survey.state.authEnabled && to.kind !== "postgres")
+    lines.push("The source required authentication: confirm with quorate auth status that the target does.");
+  return `${lines.join("\n")}\n`;
+}
+
+function openingOf(to: Location): string {
+  if (to.kind === "directory") return `start({ dataDir: ${JSON.stringify(to.name)} }) from "quorate"`;
+  if (to.kind === "cluster") return `connect(${JSON.stringify(to.name.split(","))}) from "quorate"`;
+  return `connect(${JSON.stringify(to.name)}) from "quorate/postgres", with your credentials and parameters`;
+}
+
+export function unsealCommand({ kind, name }: Location): string {
+  return `quorate unseal ${kind === "directory" ? "--data-dir" : "--endpoints"} ${JSON.stringify(name)}`;
+}
+
+export function waysOut(from: Location, mayBeSealed: boolean): string {
+  const back = mayBeSealed ? `go back with ${unsealCommand(from)}` : "keep using the source, which is not sealed";
+  return `The move has not finished, so do not use the target. Run the same command again, or ${back}`;
+}
+
+/** Returns an error's message without the advice that names flags of `quorate restore`. */
+export function causeOf(error: unknown): string {
+  return oneLine(error).replace(
+    /; (\d+ keys? restored before that:|nothing was restored\. --revision)[^;"]*(?=[^"]*$)/,
+    "",
+  );
+}

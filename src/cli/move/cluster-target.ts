@@ -1,0 +1,63 @@
+/** Moves a store into running members, of Quorate or of etcd. */
+import { Kv } from "../../client/kv/kv.ts";
+import { ROOT } from "../../server/state-machine/auth/auth.ts";
+import { RECORD_OVERHEAD_BYTES } from "../../server/state-machine/record.ts";
+import { formatCount } from "../backup/format.ts";
+import { restore, warnAbout } from "../backup/restore.ts";
+import { requireStartedMembers } from "../backup/restore-cluster.ts";
+import { automaticRevision, raiseRevision } from "../backup/revision.ts";
+import { enableAuth, restoreUsers } from "../backup/users.ts";
+import type { Connection } from "../client-settings.ts";
+import { type Cluster, withCluster } from "./cluster.ts";
+import type { Display } from "./display.ts";
+import { countKeys, readUnfinishedCopy } from "./marker.ts";
+import type { MoveTarget, Transfer } from "./target.ts";
+import { verifyCopy } from "./verify.ts";
+
+export function clusterTarget(connection: Connection, display: Display): MoveTarget {
+  return {
+    inspect: () =>
+      withCluster(connection, display.warn, async (cluster) => {
+        const { store } = cluster;
+        await requireStartedMembers(cluster);
+        const keys = await countKeys(store);
+        const { quotaBytes = 0, isEtcd = false } = (await store.quota?.status()) ?? {};
+        if (isEtcd)
+          display.warn(
+            "the target is etcd: fencing tokens keep rising only after a step with etcdutl, which the move prints",
+          );
+        if (isEtcd && quotaBytes === 0)
+          display.warn("the target does not report its quota: check its --quota-backend-bytes");
+        const contents = keys === 0 ? null : formatCount(keys);
+        return { contents, copy: await readUnfinishedCopy(store), quotaBytes, bytesPerKey: RECORD_OVERHEAD_BYTES };
+      }),
+    fill: (transfer) => withCluster(connection, display.warn, (cluster) => fillCluster(cluster, transfer, display)),
+  };
+}
+
+export async function fillCluster(cluster: Cluster, transfer: Transfer, display: Display): Promise<number> {
+  const { store, warn } = cluster;
+  const { marker } = transfer;
+  await marker.claim(store, transfer.hasCopy);
+  const backup = await transfer.take();
+  const { metadata } = backup;
+
+  display.begin("copying");
+  const startedAt = performance.now();
+  const { revision } = await Kv.on(store).if().commit();
+  await raiseRevision(cluster, automaticRevision(metadata, revision, warn), true);
+  const result = await restore(marker.guard(store), backup.read(), { overwrite: false, leases: metadata.leases });
+  // The verification accounts for skipped keys, and no IDs were issued after this backup.
+  warnAbout({ ...result, skipped: 0, hasBlockIds: false }, warn);
+  if (metadata.users.length + metadata.roles.length > 0)
+    await restoreUsers(cluster, { ...metadata, authEnabled: false });
+
+  display.begin("verifying");
+  const keys = await verifyCopy(store, backup, () => performance.now() - startedAt);
+  await transfer.finish(backup);
+  await marker.remove(store);
+  // Last, because this command may have no credentials for the users that it has copied.
+  if (metadata.authEnabled)
+    await enableAuth(cluster, metadata.users.find(({ user }) => user === ROOT)?.passwordHash ?? null);
+  return keys;
+}

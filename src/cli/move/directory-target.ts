@@ -1,0 +1,60 @@
+/** Moves a store into a new data directory, through a member that runs in its staging directory. */
+
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { fitDataLimits, keyReserveBytes } from "../../server/member/memory-budget.ts";
+import { memoryLimits } from "../../server/member/memory-limit.ts";
+import { startSharedStore } from "../../server/member/sharing/shared-store.ts";
+import { HeldFileDisk } from "../../server/persistence/held-files.ts";
+import { identityName } from "../../server/persistence/identity.ts";
+import { stagingName } from "../../server/persistence/restore-traces.ts";
+import { RECORD_OVERHEAD_BYTES } from "../../server/state-machine/record.ts";
+import { nodeEnvironment } from "../../shared/node/environment.ts";
+import { populate, requireEmpty } from "../backup/staging.ts";
+import { ClusterClient } from "../client/client.ts";
+import { hostEndpoint } from "../client/data-dir.ts";
+import { fillCluster } from "./cluster-target.ts";
+import type { Display } from "./display.ts";
+import type { MoveTarget, Transfer } from "./target.ts";
+
+/** The member is in this process, so only a stalled disk delays it. */
+const TIMEOUT_MS = 120_000;
+/** The highest limit that `start()` accepts, because the source's is unknown. */
+const MAX_REQUEST_BYTES = 10 * 1024 ** 2;
+
+/** @param quotaBackendBytes 0 for the default */
+export function directoryTarget(directory: string, quotaBackendBytes: number, display: Display): MoveTarget {
+  const disk = new HeldFileDisk(nodeEnvironment());
+  const target = { directory, flag: "--to" };
+  const write = async (dataDir: string, transfer: Transfer): Promise<number> => {
+    const limits = { quotaBackendBytes, maxRequestBytes: MAX_REQUEST_BYTES, timeoutMs: TIMEOUT_MS };
+    await using store = await startSharedStore({ dataDir, ...limits });
+    const endpoints = [hostEndpoint(store, TIMEOUT_MS)];
+    const client = new ClusterClient({
+      endpoints,
+      dialTimeoutMs: TIMEOUT_MS,
+      commandTimeoutMs: TIMEOUT_MS,
+      tls: null,
+      user: null,
+    });
+    try {
+      return await fillCluster({ client, store, warn: display.warn }, transfer, display);
+    } finally {
+      client.close();
+    }
+  };
+  return {
+    async inspect() {
+      const hasData = existsSync(join(directory, identityName));
+      const names = hasData ? null : await requireEmpty(disk, target);
+      return {
+        contents: hasData ? "a member's data" : null,
+        copy: null,
+        isStaged: names?.includes(stagingName) === true,
+        quotaBytes: fitDataLimits({ quotaBackendBytes }, memoryLimits()).quotaBackendBytes,
+        bytesPerKey: RECORD_OVERHEAD_BYTES + keyReserveBytes({ quotaBackendBytes }, memoryLimits()),
+      };
+    },
+    fill: (transfer) => populate(disk, target, { read: async () => transfer, write }),
+  };
+}

@@ -1,0 +1,67 @@
+/** Moves a store into a PostgreSQL schema. */
+import { bytesOf } from "../../client/backends/postgres/store/wire.ts";
+import { formatCount, type SavedKey } from "../backup/format.ts";
+import { connectAdmin, connectPostgres } from "../postgres/connect.ts";
+import { restorePostgres } from "../postgres/restore.ts";
+import type { PostgresTarget } from "../postgres/target.ts";
+import type { Display } from "./display.ts";
+import { describeCopy, MARKER_KEY } from "./marker.ts";
+import type { MoveTarget, TargetState, Transfer } from "./target.ts";
+import { verifyCopy } from "./verify.ts";
+
+const EMPTY: TargetState = { contents: null, copy: null, quotaBytes: 0, bytesPerKey: 0 };
+/** Some requests scan the whole table, or wait for the transaction of a killed run. */
+const MIN_TIMEOUT_MS = 60_000;
+
+export function schemaTarget(postgres: PostgresTarget, display: Display): MoveTarget {
+  return { inspect: () => inspect(postgres), fill: (transfer) => fill(postgres, transfer, display) };
+}
+
+/** Uses SQL, because a client would create the schema. */
+async function inspect(postgres: PostgresTarget): Promise<TargetState> {
+  using admin = await connectAdmin(postgres);
+  if ((await admin.version()) === 0) return EMPTY;
+  const { id: s } = admin.schema;
+  const [[keys, rows, marker, isUsed] = []] = await admin.query(
+    `SELECT keys, (SELECT count(*) FROM ${s}.inbox), marker.value, newest > marker.mod_revision
+     FROM (SELECT count(*) AS keys, max(mod_revision) AS newest FROM ${s}.kv) totals
+     LEFT JOIN ${s}.kv marker ON marker.key = $1`,
+    [Buffer.from(MARKER_KEY)],
+  );
+  if (keys === "0" && rows === "0") return EMPTY;
+  return {
+    ...EMPTY,
+    contents: keys === "0" ? formatCount(Number(rows), "inbox row") : formatCount(Number(keys)),
+    copy: marker ? describeCopy(bytesOf(marker).toString("latin1"), isUsed === "t" || rows !== "0") : null,
+  };
+}
+
+async function fill(postgres: PostgresTarget, transfer: Transfer, display: Display): Promise<number> {
+  const { marker } = transfer;
+  const options = { timeoutMs: Math.max(MIN_TIMEOUT_MS, postgres.options.timeoutMs) };
+  {
+    await using q = await connectPostgres(postgres, options);
+    await marker.claim(q.store, transfer.hasCopy);
+    // The restore needs an empty schema, and commits the marker together with the keys.
+    await marker.remove(q.store);
+  }
+  const backup = await transfer.take();
+  const marked = async function* (): AsyncGenerator<SavedKey, void, undefined> {
+    yield* backup.read();
+    // Each of the source's inbox rows has a revision above the backup's.
+    const createRevision = backup.metadata.revision + backup.keyCount + 1;
+    yield { key: MARKER_KEY, value: marker.value, version: 1, createRevision, lease: 0n };
+  };
+
+  display.begin("copying");
+  const startedAt = performance.now();
+  // Its warnings are about what happened after a backup, and nothing has.
+  await restorePostgres(postgres, backup.metadata, marked, { users: false }, () => undefined);
+
+  display.begin("verifying");
+  await using q = await connectPostgres(postgres, options);
+  const keys = await verifyCopy(q.store, backup, () => performance.now() - startedAt);
+  await transfer.finish(backup);
+  await marker.remove(q.store);
+  return keys;
+}

@@ -1,0 +1,24 @@
+/** Measures a source before anything changes. */
+import type { ClusterState } from "../backup/format.ts";
+import type { Source } from "../backup/save.ts";
+import { MARKER_KEY } from "./marker.ts";
+
+export interface Survey {
+  readonly keys: number;
+  /** The size of all keys and values. */
+  readonly bytes: number;
+  readonly files: number;
+  readonly isUnfinishedCopy: boolean;
+  readonly state: ClusterState;
+}
+
+export async function surveyOf(source: Source): Promise<Survey> {
+  const survey = { keys: 0, bytes: 0, files: 0, isUnfinishedCopy: false, state: source.state };
+  for await (const { key, value } of source.keys()) {
+    survey.keys++;
+    survey.bytes += key.length + value.length;
+    if (key.startsWith("files/") && key.includes("//f/")) survey.files++;
+    survey.isUnfinishedCopy ||= key === MARKER_KEY;
+  }
+  return survey;
+}

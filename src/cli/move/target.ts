@@ -1,0 +1,33 @@
+/** What a move needs of its target. */
+import type { Marker, UnfinishedCopy } from "./marker.ts";
+import type { Backup } from "./spool.ts";
+
+export interface TargetState {
+  /** Describes the target's data. Null if it has none. */
+  readonly contents: string | null;
+  readonly copy: UnfinishedCopy | null;
+  /** Whether it is a directory that an interrupted command has left, which no member can have opened. */
+  readonly isStaged?: boolean;
+  /** 0 or less if there is no quota, or it is unknown. */
+  readonly quotaBytes: number;
+  /** What the quota counts for each key, apart from the key and its value. */
+  readonly bytesPerKey: number;
+}
+
+/** The source's part of a move, which the target calls in this order. */
+export interface Transfer {
+  readonly marker: Marker;
+  /** Whether the target has an unfinished copy to discard. */
+  readonly hasCopy: boolean;
+  /** Seals and reads the source. Called once the target has proved to be writable. */
+  take(): Promise<Backup>;
+  /** Called when the copy is verified, but still marked as unfinished. */
+  finish(backup: Backup): Promise<void>;
+}
+
+export interface MoveTarget {
+  /** Changes nothing. */
+  inspect(): Promise<TargetState>;
+  /** Returns the number of keys in the verified copy. */
+  fill(transfer: Transfer): Promise<number>;
+}
