@@ -22,8 +22,11 @@ export interface StagedWrite {
   readonly wakeKeys: readonly ByteString[];
 }
 
-/** Throws to reject a submission that follows `staged` others of its transaction. */
-export type Admit = (staged: number, ctx: OperationContext) => Promise<void>;
+/**
+ * Throws to reject a submission that follows `staged` others of its transaction.
+ * @param added how many of these `staged + 1` submissions no earlier call has admitted; by default all
+ */
+export type Admit = (staged: number, ctx: OperationContext, added?: number) => Promise<void>;
 
 /** A part of a destination that has its own limit, such as the backlog of one key. */
 export interface StagedPart {
@@ -50,8 +53,17 @@ export interface Staging {
     admit: Admit,
     part?: StagedPart,
   ): Promise<ByteString | null>;
-  /** @internal Writes the submissions that other transactions have committed, so that a count includes them. */
+  /** @internal Writes a batch of the submissions that other transactions have committed, so that a count includes them. */
   flush?(ctx: OperationContext): Promise<unknown>;
+  /** @internal */
+  readonly inbox?: StagingInbox;
+}
+
+/** The committed submissions that `flush` has left, and that a count misses. */
+export interface StagingInbox {
+  readonly isBehind: boolean;
+  /** Writes up to about `max` of them. */
+  drain(max: number, ctx: OperationContext): Promise<void>;
 }
 
 /** A task type or queue, which `tx.on()` accepts. */

@@ -88,9 +88,9 @@ export class Submissions implements AttachedSubmissions {
     const bytes = this.#bytes + JSON.stringify(write).length;
     this.#checkLimits(write, bytes);
     const staged = this.#counts.get(destination) ?? 0;
-    await admit(staged, ctx);
+    await admit(staged, ctx, 1);
     const inPart = (part && this.#counts.get(part.prefix)) ?? 0;
-    if (part !== undefined) await part.admit(inPart, ctx);
+    if (part !== undefined) await part.admit(inPart, ctx, 1);
     ctx.throwIfDone();
     branch.attach(this);
     this.writes.push(write);

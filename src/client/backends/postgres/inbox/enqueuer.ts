@@ -155,6 +155,7 @@ export class Enqueuer {
       return {
         run: (run) => run(),
         flush: (ctx) => ctx.raceKeepingAlive(this.#mover.pass()),
+        inbox: this.#mover,
         add: async (...submission) => (await addAll([submission]))[0] ?? null,
         addAll,
       };
@@ -208,12 +209,12 @@ export class Enqueuer {
     if (inserts.length === 0) return earlier;
     const added = earlier.filter((each) => each === null).length;
     const total = (counts.get(prefix) ?? 0) + added;
-    if (added > 0) await admit(total - 1, ctx);
+    if (added > 0) await admit(total - 1, ctx, added);
     const parts = submissions.flatMap(([, , , , part], at) => (earlier[at] === null ? (part ?? []) : []));
     const partTotals = new Map<ByteString, number>();
     for (const [partPrefix, same] of Map.groupBy(parts, (part) => part.prefix)) {
       const partTotal = (counts.get(partPrefix) ?? 0) + same.length;
-      await same[0]?.admit(partTotal - 1, ctx);
+      await same[0]?.admit(partTotal - 1, ctx, same.length);
       partTotals.set(partPrefix, partTotal);
     }
     // A timeout between two statements would leave some of the rows in the transaction, so this is the last check.

@@ -60,6 +60,7 @@ export class Mover implements TaskInbox {
   readonly #rowTimeouts = new Map<string, number>();
   readonly #positions = new Set<() => number>();
   #hasConsumer = false;
+  #isBehind = false;
   #busyUntil = 0;
   #insertedAt = Number.NEGATIVE_INFINITY;
   #shortenSleep: (ms: number) => void = () => undefined;
@@ -127,6 +128,16 @@ export class Mover implements TaskInbox {
       this.#lastPass = this.#nextPass.catch(() => undefined);
     }
     return this.#nextPass;
+  }
+
+  /** Whether the latest batch of transactions' rows had the most rows allowed, so that more may be waiting. */
+  get isBehind(): boolean {
+    return this.#isBehind;
+  }
+
+  /** Moves batches while it is behind, up to about `maxRows` rows. */
+  async drain(maxRows: number, ctx: OperationContext): Promise<void> {
+    for (let rows = 0; rows < maxRows && this.#isBehind; rows += BATCH_ROWS) await ctx.raceKeepingAlive(this.pass());
   }
 
   /** Moves the rows that are waiting, for up to `CATCH_UP_MS`. Polling continues with the rest, and reports errors. */
@@ -221,7 +232,9 @@ export class Mover implements TaskInbox {
     const { clock, poller } = this.#context.store;
     poller.forgetRoutes();
     let hasMore = false;
-    for (const route of await this.#context.table.routes(ctx)) {
+    const routes = await this.#context.table.routes(ctx);
+    this.#isBehind &&= routes.includes(ANY_CLIENT);
+    for (const route of routes) {
       if (!this.#canMove(route)) continue;
       this.#busyUntil = clock.now() + BUSY_MS;
       hasMore = (await this.#movePaced(route)) || hasMore;
@@ -264,7 +277,9 @@ export class Mover implements TaskInbox {
       this.#warn(first.row, first.row.id, "full", problem);
       return false;
     }
-    return (await this.#move(fitting, ctx)) && valid.length > 0;
+    const isMoved = await this.#move(fitting, ctx);
+    if (route === ANY_CLIENT) this.#isBehind = rows.length >= maxRows;
+    return isMoved && valid.length > 0;
   }
 
   /** Postpones the rows of full keys, so that the rows behind them are read. Returns the others. */

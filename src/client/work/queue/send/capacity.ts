@@ -7,6 +7,9 @@
  * The allowance is only a quarter so that clients that count at the same time do not each fill the whole queue. A count
  * waits for this client's sends in flight, so a single client never exceeds the limit, however many sends it starts at
  * once.
+ *
+ * Transactions reuse a count in the same way, but only far from the limit, and only one that a transaction asked for:
+ * a send's count knows neither the messages that are staged, nor those that are committed and still in an inbox.
  */
 
 import type { ByteString } from "../../../../shared/wire/kv.ts";
@@ -15,6 +18,7 @@ import type { Store } from "../../../connection/store.ts";
 import { hasCode, isRetryable, type OperationContext } from "../../../context/operation-context.ts";
 import { monitorWait } from "../../../context/stuck-waits.ts";
 import { getOp, prefixRange } from "../../../kv/requests.ts";
+import type { StagingInbox } from "../../../kv/staging.ts";
 import { PreliminaryRequest } from "../../../session/preliminary-request.ts";
 import { queueFull } from "../../errors.ts";
 import { unservedCause } from "../../wait-causes.ts";
@@ -23,6 +27,16 @@ import type { Layout } from "../store/layout.ts";
 const ALLOWANCE_DIVISOR = 4;
 /** How long a count stays valid, in ms. Other clients may fill the queue in the meantime. */
 const COUNT_TTL_MS = 1_000;
+/** With less free capacity than this, a transaction counts for every call. */
+const TRANSACTION_MARGIN = 1_000;
+
+interface TransactionCount {
+  readonly at: number;
+  /** The free capacity, if the transaction that counted commits. */
+  readonly free: number;
+  /** How many of the admitted messages `free` accounts for. */
+  readonly admitted: number;
+}
 
 export class Capacity {
   readonly #store: Store;
@@ -34,6 +48,9 @@ export class Capacity {
   /** The free capacity at the last count. */
   #free = 0;
   #countedAt = 0;
+  /** Number of messages that were ever reserved or checked, whether or not they were written. */
+  #admitted = 0;
+  #transactionCount: TransactionCount;
   /** Number of reservations whose sends have not yet succeeded or failed. */
   #inFlight = 0;
   #drained: PromiseWithResolvers<void> | null = null;
@@ -47,6 +64,7 @@ export class Capacity {
     this.#prefixes = prefixes;
     this.#description = description;
     this.#maxLength = maxLength;
+    this.#transactionCount = { at: Number.NEGATIVE_INFINITY, free: maxLength, admitted: 0 };
     this.#counting = new PreliminaryRequest(store, () => this.#count());
   }
 
@@ -74,6 +92,7 @@ export class Capacity {
       await ctx.sleep(backoff.next());
     }
     this.#allowance -= 1;
+    this.#admitted += 1;
     this.#inFlight += 1;
   }
 
@@ -87,7 +106,7 @@ export class Capacity {
         part.finishSend();
         if (!shouldWait || ctx.isDone || !(hasCode(error, "QUEUE_FULL") || isRetryable(error))) throw error;
       }
-      await this.check(0, ctx, true);
+      await this.#countUntilFree(0, ctx, true);
     }
   }
 
@@ -99,6 +118,7 @@ export class Capacity {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return true;
     if (this.#allowance === 0) return false;
     this.#allowance -= 1;
+    this.#admitted += 1;
     this.#inFlight += 1;
     return true;
   }
@@ -106,10 +126,41 @@ export class Capacity {
   /**
    * Checks that the queue has capacity for a transaction's next message after its `staged` earlier ones. It reserves
    * nothing, because every count would then wait for the transaction to end.
+   * @param added how many of these `staged + 1` messages no earlier check has covered
    * @throws QuorateError `QUEUE_FULL`, or the error that ended `ctx`
    */
-  async check(staged: number, ctx: OperationContext, shouldWait: boolean): Promise<void> {
+  async check(
+    staged: number,
+    ctx: OperationContext,
+    shouldWait: boolean,
+    added: number = staged + 1,
+    inbox?: StagingInbox,
+  ): Promise<void> {
     if (this.#maxLength === Number.POSITIVE_INFINITY) return;
+    if (added > this.#transactionAllowance(staged + 1 - added)) {
+      const admitted = this.#admitted + added;
+      // A count misses what is left in the inbox. The call waits for that only if this client may have filled the queue.
+      const expected = this.#transactionCount.free - (admitted - this.#transactionCount.admitted);
+      if (expected < 0) await inbox?.drain(this.#maxLength, ctx);
+      const atMost = inbox?.isBehind && expected >= 0 ? expected : this.#maxLength;
+      await this.#countUntilFree(staged, ctx, shouldWait);
+      this.#transactionCount = { at: this.#countedAt, free: Math.min(atMost, this.#free - (staged + 1)), admitted };
+    }
+    this.#admitted += added;
+    // Sends must not use the capacity that the transaction needs.
+    this.#allowance = Math.max(0, Math.min(this.#allowance - added, this.#transactionAllowance(staged + 1)));
+  }
+
+  /** How many messages a transaction may add to its `staged` ones without a new count. It can be negative. */
+  #transactionAllowance(staged: number): number {
+    const { at, free, admitted } = this.#transactionCount;
+    if (this.#store.clock.now() - at > COUNT_TTL_MS) return 0;
+    const untilMargin = Math.min(free, this.#free - staged) - TRANSACTION_MARGIN;
+    return Math.min(Math.floor(free / ALLOWANCE_DIVISOR), untilMargin) - (this.#admitted - admitted);
+  }
+
+  /** Counts until the free capacity exceeds `staged`. */
+  async #countUntilFree(staged: number, ctx: OperationContext, shouldWait: boolean): Promise<void> {
     const backoff = new Backoff(this.#store.random, 10, 500);
     using _monitor = shouldWait ? this.#monitor() : null;
     while ((await this.#isFull(ctx, shouldWait)) || staged >= this.#free) {
@@ -117,8 +168,6 @@ export class Capacity {
       ctx.beforeBlocking();
       await ctx.sleep(backoff.next());
     }
-    // The transaction may use up the capacity, so the next send must count again.
-    this.#countedAt = Number.NEGATIVE_INFINITY;
   }
 
   /** Records that `count` sends with a reservation have succeeded or failed. */

@@ -269,15 +269,16 @@ export class Sender {
     };
     const write = stagedWriteOf(this.#layout, message, groupKey, chunks, extraOps(message.location), extras);
     const { part } = options;
-    const admit: Admit = async (staged, ctx) => {
+    const admit: Admit = async (staged, ctx, added) => {
       await verify(ctx);
       if (options.isPlaintext) await ctx.race(this.#writer.settings.verifyStagedPlaintext());
       if (this.#capacity.isLimited || part !== undefined) await staging.flush?.(ctx);
-      await this.#capacity.check(staged, ctx, waitsForCapacity(options));
+      await this.#capacity.check(staged, ctx, waitsForCapacity(options), added, staging.inbox);
     };
     const stagedPart: StagedPart | undefined = part && {
       prefix: part.prefix,
-      admit: (staged, ctx) => this.#capacityOf(part).check(staged, ctx, waitsForCapacity(options)),
+      admit: (staged, ctx, added) =>
+        this.#capacityOf(part).check(staged, ctx, waitsForCapacity(options), added, staging.inbox),
     };
     const existing = await staging.add(write, this.#layout.prefix, options, admit, stagedPart);
     return withMessageId({
