@@ -116,6 +116,18 @@ export const FAULTS: readonly Fault[] = [
     "Math.min(max, concurrency * (1 + ahead))",
     "max",
   ),
+  {
+    name: "tenants-hashed-again",
+    demo: "sharding",
+    patches: [
+      {
+        file: "examples/recipes/stores.ts",
+        text: "(await this.#directory.get(keyOf(tenant)))?.value",
+        replacement: "rendezvous(await this.refresh()).locate(tenant)?.id",
+      },
+    ],
+    error: /^the stores of existing tenants: /,
+  },
   fault(
     "balancing",
     "request-not-retried",
