@@ -34,7 +34,7 @@ export const SUBJECTS = {
   interop: ETCD_API,
   isolated: ["src/isolated"],
   mutation: ["src/simulator"],
-  operations: ["deploy", "src/cli/backup", "src/cli/serve", "src/server/member"],
+  operations: ["deploy", "src/cli/backup", "src/cli/move", "src/cli/serve", "src/server/member"],
   outages: ["src/client/work"],
   overload: ["backends", "connection", "drivers", "session", "transactions"].map((name) => `src/client/${name}`),
   platforms: ["scripts/package", "src/shared/node"],

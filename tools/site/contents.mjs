@@ -117,6 +117,7 @@ export const CONTENTS = [
       "docs/operating.md",
       "docs/regions.md",
       "docs/backup.md",
+      "docs/moving.md",
       "deploy/README.md",
       "deploy/systemd/README.md",
       ["Running on Kubernetes", "docs/kubernetes.md"],
