@@ -48,11 +48,12 @@ async function lockDirectory(directory: string, action: string): ReturnType<Disk
     try {
       return await nodeDisk.lock(directory, { keepStale: true });
     } catch (error) {
-      if (isBusy(error) && attempt < LOCK_ATTEMPTS) await setTimeout(LOCK_RETRY_MS);
-      else {
-        const remedy = isBusy(error) ? "stop every process that uses it first" : "run the command as its owner";
-        throw callError(`cannot ${action} ${directory}: ${remedy} (${oneLine(error)})`);
-      }
+      const failure = `cannot ${action} ${directory}`;
+      if (!isBusy(error)) throw callError(`${failure}: ${oneLine(error)}; run the command as its owner`);
+      // The lock's own error advises sharing the directory, which does not help here.
+      if (attempt === LOCK_ATTEMPTS)
+        throw callError(`${failure}, which is open: stop every process that uses it first`);
+      await setTimeout(LOCK_RETRY_MS);
     }
   }
 }

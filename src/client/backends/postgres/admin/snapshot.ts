@@ -3,6 +3,7 @@ import type { KeyValue, LeaseId } from "../../../../shared/wire/kv.ts";
 import { TransferSize } from "../../../drivers/transfer-size.ts";
 import { bytesOf, numberArray, Reader } from "../store/wire.ts";
 import type { AdminConnection } from "./admin-connection.ts";
+import { markCommitted } from "./committed-completions.ts";
 
 const PAGE_ROWS = 2_000;
 /** A page ends with the row that exceeds this size. */
@@ -40,8 +41,8 @@ export class Snapshot {
       const hexDigits = rows.reduce((sum, [row]) => sum + (row?.length ?? 0), 0);
       size.record(hexDigits / 2, performance.now() - startedAt);
       if (rows.length === 0) return;
-      for (const [row] of rows) {
-        const kv = new Reader(bytesOf(row)).kv();
+      const stored = rows.map(([row]) => new Reader(bytesOf(row)).kv());
+      for (const kv of await markCommitted(this.#connection, stored)) {
         last = kv.key;
         yield kv;
       }

@@ -4,6 +4,7 @@
  */
 import type { Clock, Random } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ResponseHeader } from "../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../connection/backoff.ts";
 import { storeErrors } from "../../../connection/errors.ts";
@@ -15,7 +16,7 @@ import { outlasts } from "../../../drivers/policy/failure-policy.ts";
 import { asBase64, RAISED, type Schema } from "../sql/schema.ts";
 import { notify } from "../sql/v3/notifications.ts";
 import { bytesOf, Reader } from "../store/wire.ts";
-import { classify, hadNoEffect, isMissing, sqlStateOf } from "./errors.ts";
+import { classify, hadNoEffect, isMissing, isSealed, sqlStateOf } from "./errors.ts";
 import { Outages } from "./outages.ts";
 import type { Connection, Row } from "./pg.ts";
 import { Pool, type Purpose } from "./pool.ts";
@@ -144,6 +145,8 @@ export class Database {
         return response;
       } catch (cause) {
         let error = classify(cause, dialler.name);
+        // Renewals and workers have no caller who would see the error.
+        if (isSealed(error)) logOf(clock).warnOnce(error.message, "QUORATE_POSTGRES");
         // A schema that was there before is probably being restored.
         if (this.#hasProgressed && isMissing(cause)) error = unavailable(error.message, cause);
         const isOutage = hasCode(error, "UNAVAILABLE", "TIMEOUT", "NO_SPACE", "AUTH_FAILED", "PERMISSION_DENIED");

@@ -288,7 +288,7 @@ export interface Completion {
   readonly effects: readonly Effect[];
   /** The key that the transaction locks, if it completes several tasks. Otherwise it locks the completion's own key. */
   readonly lock?: ByteString | undefined;
-  /** Only in the archive of a task whose result the store has refused. The database forgets the commit. */
+  /** Only in a backup, and in the archive of a task whose result the store has refused. Both outlast the commit's row. */
   readonly isCommitted?: true;
   readonly value: ByteString;
 }
