@@ -40,7 +40,7 @@ export async function restorePostgres(
   const existing = flags.merge === true ? 0 : await loader.countKeys();
   if (existing > 0) {
     throw usageError(
-      `the schema ${admin.schema.id} has ${formatCount(existing)}: restore into another --schema, or, if this one holds only a rehearsal, first run DROP SCHEMA ${admin.schema.id} CASCADE. ${MERGE_RISK}`,
+      `the schema ${admin.schema.id} has ${formatCount(existing)}: restore into another --schema, and give clients that schema option. ${MERGE_RISK}`,
     );
   }
   const first = 1 + Math.max(loader.revision, requested ?? automaticRevision(backup, loader.revision, warn));
