@@ -47,10 +47,12 @@ async function fill(postgres: PostgresTarget, transfer: Transfer, display: Displ
   }
   const backup = await transfer.take();
   const marked = async function* (): AsyncGenerator<SavedKey, void, undefined> {
-    yield* backup.read();
-    // Each of the source's inbox rows has a revision above the backup's.
-    const createRevision = backup.metadata.revision + backup.keyCount + 1;
-    yield { key: MARKER_KEY, value: marker.value, version: 1, createRevision, lease: 0n };
+    let newest = 0;
+    for await (const saved of backup.read()) {
+      newest = Math.max(newest, saved.modRevision ?? saved.createRevision);
+      yield saved;
+    }
+    yield { key: MARKER_KEY, value: marker.value, version: 1, createRevision: newest + 1, lease: 0n };
   };
 
   display.begin("copying");

@@ -14,7 +14,6 @@ const CHUNK_BYTES = 1 << 16;
 
 export interface Backup {
   readonly metadata: BackupMetadata;
-  readonly keyCount: number;
   /** Starts a pass over the keys. */
   readonly read: () => AsyncIterable<SavedKey>;
 }
@@ -31,7 +30,6 @@ export async function spool(file: FileHandle, source: Source, display: Display):
   const lines = (): AsyncIterable<string> => readLines(chunksOf(file), NAME, { maxBytes: Number.POSITIVE_INFINITY });
   return {
     metadata: await verifyBackup(lines(), NAME),
-    keyCount: keys,
     read: () => display.counting(readBackup(lines(), NAME), keys),
   };
 }

@@ -1,5 +1,6 @@
 /** Measures a source before anything changes. */
 import type { ClusterState } from "../backup/format.ts";
+import { isFileEntry } from "../backup/key-layouts.ts";
 import type { Source } from "../backup/save.ts";
 import { MARKER_KEY } from "./marker.ts";
 
@@ -14,10 +15,11 @@ export interface Survey {
 
 export async function surveyOf(source: Source): Promise<Survey> {
   const survey = { keys: 0, bytes: 0, files: 0, isUnfinishedCopy: false, state: source.state };
-  for await (const { key, value } of source.keys()) {
+  for await (const saved of source.keys()) {
+    const { key, value } = saved;
     survey.keys++;
     survey.bytes += key.length + value.length;
-    if (key.startsWith("files/") && key.includes("//f/")) survey.files++;
+    if (isFileEntry(saved)) survey.files++;
     survey.isUnfinishedCopy ||= key === MARKER_KEY;
   }
   return survey;
