@@ -19,6 +19,7 @@ const programs = [
   "workflows",
   "replica",
   "regions",
+  "move",
   "metrics",
   "isolated",
   "embedded",
