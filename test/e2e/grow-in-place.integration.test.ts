@@ -35,21 +35,18 @@ test("an embedded directory grows into three members, which survive the loss of 
   await embedded.close();
   await serve(first, { QUORATE_NAME: "n1" });
 
-  const voter = await member(`add n2 --peer-urls ${others[0].peer}`);
-  assert.equal(voter.code, 2);
-  assert.match(voter.stderr, /n2 was not added.*quorate member update/);
-  const learner = await member(`add n2 --peer-urls ${others[0].peer} --learner`);
-  assert.equal(learner.code, 0);
-  assert.doesNotMatch(learner.stdout, /QUORATE_/);
-  const [, update, remove] =
-    /(update \w+ --peer-urls).*(remove \w+)/.exec(learner.stderr) ?? assert.fail(learner.stderr);
-  assert.equal((await member(`${update} ${first.peer}`)).code, 0);
-  assert.equal((await member(remove)).code, 0);
-
   for (const next of others) {
     const { code, stdout, stderr } = await member(`add ${next.name} --peer-urls ${next.peer} --learner`);
-    assert.deepEqual([code, stderr], [0, ""]);
-    await serve(next, Object.fromEntries([...stdout.matchAll(/^(\w+)="(.*)"$/gm)].map((match) => match.slice(1))));
+    assert.equal(code, 0);
+    const env = Object.fromEntries([...stdout.matchAll(/^(\w+)="(.*)"$/gm)].map((match) => match.slice(1)));
+    if (next === others[0]) {
+      const [, entry, update] = /append "(.*)URL".*(update \w+ --peer-urls)/.exec(stderr) ?? assert.fail(stderr);
+      await serve(next, { ...env, QUORATE_INITIAL_CLUSTER: env.QUORATE_INITIAL_CLUSTER + entry + first.peer });
+      assert.equal((await member(`${update} ${first.peer}`)).code, 0);
+    } else {
+      assert.equal(stderr, "");
+      await serve(next, env);
+    }
     const promote = async () => assert.equal((await member(`promote ${stdout.split(/ +/)[1]}`)).code, 0);
     await eventually("the learner is promoted", promote, { withinMs: 30_000 });
   }

@@ -3,7 +3,6 @@ import { type Command, Option } from "commander";
 import type { Member } from "../../shared/wire/gen/etcdserverpb/cluster_pb.ts";
 import type { ResponseHeader } from "../../shared/wire/gen/etcdserverpb/header_pb.ts";
 import { addClientOptions, withClient } from "../client-options.ts";
-import { usageError } from "../failure.ts";
 import { headerJson, type JsonObject, withoutEmpty } from "../format/json.ts";
 import { hexId, plainRows, table } from "../format/table.ts";
 import { parseHexId } from "../parse-arguments.ts";
@@ -99,20 +98,11 @@ function addAdd(member: Command, terminal: Terminal): void {
   addClientOptions(command).action(async (name: string, options: AddOptions) => {
     const peerUrls = parseUrls("--peer-urls", options.peerUrls);
     await withClient(terminal, command, async ({ client, print }) => {
-      const { memberAdd, memberList } = await import("../../shared/wire/methods.ts");
-      if (options.learner !== true) {
-        // After this addition, the cluster would lack the quorum that the remedy needs.
-        const [first, ...others] = (await client.call(memberList, {})).members;
-        if (first?.peerURLs.length === 0 && others.length === 0)
-          throw usageError(`${name} was not added, because ${missingPeerUrl(first)}, and repeat this command`);
-      }
+      const { memberAdd } = await import("../../shared/wire/methods.ts");
       const reply = await client.call(memberAdd, { peerURLs: peerUrls, isLearner: options.learner === true });
       const added = reply.member;
       const id = added?.ID ?? 0n;
-      const unreachable = reply.members.find(({ peerURLs }) => peerURLs.length === 0);
-      const canJoin = reply.members.some(({ name, peerURLs }) => name !== "" && peerURLs.length > 0);
-      const obstacle = canJoin ? undefined : unreachable;
-      const start = obstacle === undefined ? startVariables(name, peerUrls, id, reply.members) : [];
+      const start = startVariables(name, peerUrls, id, reply.members);
       print({
         plain: () =>
           `Member ${hexId(id)} added to cluster ${clusterOf(reply.header)}\n\n${plainRows(
@@ -122,10 +112,8 @@ function addAdd(member: Command, terminal: Terminal): void {
         table: () => table(memberColumns, reply.members.map(memberRow)),
         json: () => membersJson(reply.header, reply.members, added),
       });
-      if (obstacle !== undefined)
-        terminal.err(
-          `quorate: ${name} cannot start yet, because ${missingPeerUrl(obstacle)}. To get its variables, then run quorate member remove ${hexId(id)} and repeat this command\n`,
-        );
+      const unlisted = reply.members.find(({ peerURLs }) => peerURLs.length === 0);
+      if (unlisted !== undefined) terminal.err(`quorate: ${missingPeerUrlWarning(name, unlisted)}\n`);
       const voters = reply.members.filter(({ isLearner }) => !isLearner);
       if (options.learner !== true && voters.length === 2)
         terminal.err(`quorate: ${secondVoterWarning(name, peerUrls)}\n`);
@@ -134,10 +122,10 @@ function addAdd(member: Command, terminal: Terminal): void {
 }
 
 /** A member that `start()` created without `listenPeerUrls` has no peer URL, even while `serve` runs it. */
-function missingPeerUrl({ ID, name }: Member): string {
+function missingPeerUrlWarning(added: string, { ID, name }: Member): string {
   return (
-    `the member ${name} has no peer URL: serve its directory with --listen-peer-urls, ` +
-    `and run quorate member update ${hexId(ID)} --peer-urls http://HOST:PORT with that address`
+    `these settings are incomplete, because the member ${name} has no peer URL. With the URL of its --listen-peer-urls, ` +
+    `append ",${name}=URL" to QUORATE_INITIAL_CLUSTER, start ${added}, and run quorate member update ${hexId(ID)} --peer-urls URL`
   );
 }
 
