@@ -29,7 +29,7 @@ export function addUnseal(program: Command, terminal: Terminal): void {
     print({
       plain: () => byteStringOfText(seal === null ? `${store} is not sealed\n` : `unsealed ${store}\n`),
       table: () => table(["STORE", "RESULT"], [[store, seal === null ? "not sealed" : "unsealed"]]),
-      json: () => ({ store, removedSeal: seal }),
+      json: () => ({ store, removedSeal: seal && { ...seal } }),
     });
   });
 }
