@@ -41,9 +41,15 @@ export type {
 } from "./client/connection/diagnostics.ts";
 export type { ProcessIdentity } from "./client/connection/process-identity.ts";
 export type { ClusterMember, ClusterStatus, MemberStatus } from "./client/connection/remote/cluster-status.ts";
-export type { RemoteLimits, RemoteStoreOptions, UserCredentials } from "./client/connection/remote/options.ts";
+export type {
+  RemoteLimits,
+  RemoteStoreOptions,
+  UserCredentials,
+  UserOptions,
+} from "./client/connection/remote/options.ts";
 export { RemoteStore } from "./client/connection/remote/remote-store.ts";
 export type { RetryOptions, RetryPolicy } from "./client/connection/retry-policy.ts";
+export type { Secret } from "./client/connection/secret.ts";
 export type {
   CallOptions,
   Consistency,

@@ -15,6 +15,7 @@ export const SUBJECTS = {
   ...Object.fromEntries(["file-sets", "files", "hdfs", "s3"].map((name) => [`backends/${name}`, FILES])),
   "backends/cli": ["src/cli", "src/client/drivers"],
   "backends/conformance": ["src/client/coordination", "src/client/drivers"],
+  "backends/credentials": ["src/client/backends", "src/client/connection"],
   "backends/messages": ["src/client/work"],
   behaviour: ["coordination", "discovery", "kv", "session", "transactions", "work"].map((name) => `src/client/${name}`),
   chaos: [...REPLICATION, "src/client/session"],

@@ -123,6 +123,7 @@ export const CONTENTS = [
       ["Running on Kubernetes", "docs/kubernetes.md"],
       "docs/security.md",
       "docs/tls.md",
+      "docs/credentials.md",
       "docs/dashboard.md",
       "docs/monitoring.md",
       "docs/metrics.md",

@@ -17,6 +17,7 @@ import { Credentials } from "../../client/connection/remote/credentials.ts";
 import { explainOversize } from "../../client/connection/request-size.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
+import { nodeClock } from "../../shared/node/clock.ts";
 import type { Method } from "../../shared/wire/methods.ts";
 import type { Connection } from "../client-settings.ts";
 import { callError } from "../failure.ts";
@@ -42,7 +43,7 @@ export class ClusterClient {
   /** The index of the endpoint that most recently served a request. */
   #preferred = 0;
 
-  constructor(options: ClientOptions, credentials: Credentials = new Credentials(options.user)) {
+  constructor(options: ClientOptions, credentials: Credentials = new Credentials(options.user, nodeClock)) {
     this.#options = options;
     this.#credentials = credentials;
   }

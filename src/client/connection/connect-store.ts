@@ -10,14 +10,14 @@ import { GRPC, type GrpcOptions } from "./grpc/options.ts";
 import { ioFirstClock } from "./io-first-clock.ts";
 import { nodeDiagnostics } from "./node-diagnostics.ts";
 import { nodeIdentity } from "./node-identity.ts";
-import { credentials, LIMITS, type RemoteLimits, type UserCredentials } from "./remote/options.ts";
+import { credentials, LIMITS, type RemoteLimits, type UserOptions } from "./remote/options.ts";
 import { RemoteStore } from "./remote/remote-store.ts";
 import type { Store } from "./store.ts";
 
 /** Options for connecting to a cluster. */
 export interface ConnectStoreOptions extends GrpcOptions, Partial<RemoteLimits> {
   /** Credentials, for clusters with authentication enabled. */
-  readonly user?: UserCredentials;
+  readonly user?: UserOptions;
   /** Timeout for reaching the first member, in ms. Default 5000. */
   readonly connectTimeoutMs?: number;
   /** Cancels the connection attempt. */

@@ -2,11 +2,13 @@
  * Sends HTTP/1.1 requests over a pool of keep-alive connections. Unlike `fetch`, this client takes TLS settings,
  * follows no redirects, and reports whether a failed request may have reached the server.
  */
+
 import { Agent, type IncomingHttpHeaders, type IncomingMessage, request } from "node:http";
-import { type AgentOptions, Agent as SecureAgent } from "node:https";
+import type { AgentOptions, Agent as SecureAgent } from "node:https";
 import type { Scheduled } from "../../environment.ts";
 import { nodeClock } from "./clock.ts";
 import { sharedLookup } from "./host-addresses.ts";
+import { type SecureAgentOptions, secureAgent } from "./secure-agent.ts";
 
 const MAX_RESPONSE_BYTES = 64 * 1024 * 1024;
 /**
@@ -65,10 +67,10 @@ export class HttpClient {
   #isClosed = false;
 
   /** @param options TLS settings, and `maxSockets` per server */
-  constructor(options: AgentOptions = {}) {
+  constructor(options: SecureAgentOptions = {}) {
     const pooled = { keepAlive: true, timeout: IDLE_TIMEOUT_MS, lookup: sharedLookup, ...options };
     this.#plain = new Agent(pooled);
-    this.#secure = new SecureAgent({ ...pooled, ...NO_RESUMPTION });
+    this.#secure = secureAgent({ ...pooled, ...NO_RESUMPTION });
   }
 
   /** Resolves with the response, whatever its status. Rejects with `HttpFailure`. */

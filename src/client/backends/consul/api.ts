@@ -1,13 +1,16 @@
 /** Calls Consul's HTTP API on one or more agents. Handles failover, connection limits and blocking queries. */
-import type { AgentOptions } from "node:https";
+
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { clientClock, nodeClock, sleep } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
 import { HttpClient, HttpFailure } from "../../../shared/node/http-client.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
+import type { SecureAgentOptions } from "../../../shared/node/secure-agent.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { ProgressMonitor } from "../../connection/progress-monitor.ts";
+import { currentSecret, type Secret } from "../../connection/secret.ts";
 import { hasCode } from "../../context/operation-context.ts";
+import { authFailed } from "../../drivers/errors.ts";
 import { type Activity, isTransient } from "../../drivers/policy/failure-policy.ts";
 import { type ApiResponse, decode, type Exchange, isAgentsRefusal, outage } from "./responses.ts";
 
@@ -34,14 +37,16 @@ const MAX_OVERDUE_RENEWALS = 12;
 const MAX_BLOCKING_QUERIES = 4;
 const IDLE_TIMEOUT_MS = 5_000;
 
+export const TOKEN_SYNTAX: RegExp = /^[!-~]*$/;
+
 /** A consistency mode of Consul's reads. */
 export type ConsulConsistency = "default" | "consistent" | "stale";
 
 export interface ApiSettings {
   /** Origins, such as `http://127.0.0.1:8500`. At least one. */
   readonly agents: readonly string[];
-  readonly token?: string | undefined;
-  readonly tls?: AgentOptions | undefined;
+  readonly token?: Secret | undefined;
+  readonly tls?: SecureAgentOptions | undefined;
   /** Default: the agent's datacenter. */
   readonly datacenter?: string | undefined;
   readonly consistency?: ConsulConsistency | undefined;
@@ -83,6 +88,9 @@ export class ConsulApi {
   readonly sessionNode: string | undefined;
   /** The query that selects the client's consistency mode. Only for reads on which no guarantee depends. */
   readonly consistency: Readonly<Record<string, string>>;
+  /** Increases when a request has another token than the one before. */
+  tokenVersion = 0;
+  #token: string | undefined;
   readonly #settings: ApiSettings;
   readonly #pools: Readonly<Record<"normal" | "regular" | "overdue" | "blocking", HttpClient>>;
   readonly #blockingQueries = new Map<string, Promise<ApiResponse<unknown>>>();
@@ -198,7 +206,10 @@ export class ConsulApi {
   }
 
   async #send<T>(pool: HttpClient, method: string, path: string, options: ApiOptions): Promise<ApiResponse<T>> {
-    const { agents, token, datacenter } = this.#settings;
+    const { agents, token: secret, datacenter } = this.#settings;
+    const token = typeof secret === "function" ? await waitFor(currentToken(secret), options) : secret;
+    if (token !== this.#token) this.tokenVersion++;
+    this.#token = token;
     const { agent = this.#agent, signal, background } = options;
     const timeoutMs = options.timeoutMs ?? (agents.length > 1 ? FAILOVER_TIMEOUT_MS : REQUEST_TIMEOUT_MS);
     const query = new URLSearchParams(options.query);
@@ -268,6 +279,13 @@ export class ConsulApi {
     const reason = "it rejects an ACL token that it accepted before (it is starting, or the token was revoked)";
     return outage(agent, reason, false, cause);
   }
+}
+
+async function currentToken(secret: Secret): Promise<string> {
+  const token = (await currentSecret(secret, "token", nodeClock)).trim();
+  // Without a token, the request would run as the anonymous user, from whom Consul hides sessions and keys.
+  if (token !== "" && TOKEN_SYNTAX.test(token)) return token;
+  throw authFailed("the token function returned no ACL token: return printable ASCII without spaces");
 }
 
 /** Waits for shared work without cancelling it. */

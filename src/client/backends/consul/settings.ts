@@ -1,17 +1,20 @@
 /**
  * Resolves connection settings from the options, then the URL, then the environment variables of Consul's own tools.
  */
-import type { AgentOptions } from "node:https";
+
+import { statSync } from "node:fs";
 import { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, MISPLACED, type Rule, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { readPemFile } from "../../../shared/node/pem-file.ts";
+import type { SecureAgentOptions } from "../../../shared/node/secure-agent.ts";
 import { readTextFile } from "../../../shared/node/text-reader.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
+import { orFunction, type Secret } from "../../connection/secret.ts";
 import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
 import { parseUrl } from "../../drivers/url.ts";
-import type { ApiSettings, ConsulConsistency } from "./api.ts";
+import { type ApiSettings, type ConsulConsistency, TOKEN_SYNTAX } from "./api.ts";
 import { MAX_LOCK_DELAY_MS } from "./session-terms.ts";
 
 /**
@@ -19,8 +22,11 @@ import { MAX_LOCK_DELAY_MS } from "./session-terms.ts";
  * without renewal, which outlasts the election of a Consul leader.
  */
 export interface ConsulOptions extends BackendOptions {
-  /** The ACL token. Default: the URL's token, then `CONSUL_HTTP_TOKEN_FILE`, then `CONSUL_HTTP_TOKEN`. */
-  readonly token?: string;
+  /**
+   * The ACL token, or a function that is called for each request. Default: the URL's token, then
+   * `CONSUL_HTTP_TOKEN_FILE`, which is read for each request, then `CONSUL_HTTP_TOKEN`.
+   */
+  readonly token?: Secret;
   /** Enables TLS. Missing settings come from `CONSUL_CACERT` and Consul's other environment variables. */
   readonly tls?: TlsOptions;
   /**
@@ -53,7 +59,9 @@ export interface Settings {
 
 type Environment = Readonly<Record<string, string | undefined>>;
 
-const TOKEN = is.secret(is.matching(/^[!-~]*$/, "a token"), "an ACL token: printable ASCII without spaces");
+const TOKEN = orFunction(
+  is.secret(is.matching(TOKEN_SYNTAX, "a token"), "an ACL token: printable ASCII without spaces"),
+);
 
 const DATACENTER = is.matching(/^[\w-]+$/, 'a name of letters, digits, "_" and "-"');
 const CONSISTENCY = is.oneOf("default", "consistent", "stale");
@@ -137,23 +145,51 @@ function addressOf(env: Environment): ReturnType<typeof parseUrl> {
   return parseUrl(address.includes("://") ? address : `http://${address}`, syntax);
 }
 
-function tokenOf(env: Environment): string {
-  const inFile = fileOf(env, "CONSUL_HTTP_TOKEN_FILE", (path) => readTextFile(path, { maxBytes: 64 * 1024 }));
-  return inFile?.trim() || (env["CONSUL_HTTP_TOKEN"] ?? "");
+function tokenOf(env: Environment): Secret {
+  const read = (path: string): string => readTextFile(path, { maxBytes: 64 * 1024 }).trim();
+  const checked = (token: string): string => TOKEN(token, "connect", "token");
+  const name = "CONSUL_HTTP_TOKEN_FILE";
+  const first = checked(fileOf(env, name, read) || (env["CONSUL_HTTP_TOKEN"] ?? ""));
+  return reloading(env[name], first, (path) => checked(read(path))) ?? "";
 }
 
-function tlsOf(given: TlsOptions, env: Environment): AgentOptions {
-  const ca = given.ca ?? fileOf(env, "CONSUL_CACERT", readPemFile);
-  const cert = given.cert ?? fileOf(env, "CONSUL_CLIENT_CERT", readPemFile);
-  const key = given.key ?? fileOf(env, "CONSUL_CLIENT_KEY", readPemFile);
+/**
+ * Returns a function that reads the file again, or `first` if there is no file or value. The last valid content stays
+ * in use, because a file is empty while it is rewritten, and some programs delete a secret once it has been read.
+ */
+function reloading(
+  path: string | undefined,
+  first: string | undefined,
+  read: (path: string) => string | null,
+): string | (() => string) | undefined {
+  if (path === undefined || !first) return first;
+  let last = first;
+  return () => {
+    try {
+      // Opening a pipe for a second time would block.
+      if (statSync(path).isFile()) last = read(path) || last;
+    } catch {
+      // If the last content is no longer valid, Consul's rejection is reported.
+    }
+    return last;
+  };
+}
+
+function tlsOf(given: TlsOptions, env: Environment): SecureAgentOptions {
+  const pemOf = (name: string): TlsOptions["ca"] => reloading(env[name], fileOf(env, name, readPemFile), readPemFile);
+  const ca = given.ca ?? pemOf("CONSUL_CACERT");
+  const cert = given.cert ?? pemOf("CONSUL_CLIENT_CERT");
+  const key = given.key ?? pemOf("CONSUL_CLIENT_KEY");
   if ((cert === undefined) !== (key === undefined)) {
     throw invalidArgument(
       "connect: only one of tls.cert (CONSUL_CLIENT_CERT) and tls.key (CONSUL_CLIENT_KEY) is set: set both or neither",
     );
   }
   const servername = given.serverName ?? env["CONSUL_TLS_SERVER_NAME"];
+  const encryption = encryptionOf({ ca, cert, key } as TlsOptions);
   return {
-    secureContext: encryptionOf({ ca, cert, key } as TlsOptions).context,
+    secureContext: encryption.context,
+    currentContext: () => encryption.context,
     rejectUnauthorized: !(given.insecureSkipVerify ?? flag(env, "CONSUL_HTTP_SSL_VERIFY") === false),
     ...(servername === undefined ? {} : { servername }),
   };

@@ -1,5 +1,5 @@
 /** Code shared by the HTTP-based storages: options, timeouts, errors and resumable downloads. */
-import type { AgentOptions } from "node:https";
+
 import type { Readable } from "node:stream";
 import type { Scheduled } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
@@ -7,6 +7,7 @@ import { type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
 import { nextIteration, nodeClock } from "../../../shared/node/clock.ts";
 import { NO_RESUMPTION } from "../../../shared/node/http-client.ts";
+import type { SecureAgentOptions } from "../../../shared/node/secure-agent.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
@@ -32,12 +33,14 @@ export const REMOTE: Spec<RemoteStorageOptions> = {
   [STRICT]: true,
 };
 
-export function agentOptions(tls: TlsOptions | undefined): AgentOptions {
+export function agentOptions(tls: TlsOptions | undefined): SecureAgentOptions {
   if (tls === undefined) return NO_RESUMPTION;
-  const { context, serverName, insecureSkipVerify } = encryptionOf(tls);
+  const encryption = encryptionOf(tls);
+  const { context, serverName, insecureSkipVerify } = encryption;
   return {
     ...NO_RESUMPTION,
     secureContext: context,
+    currentContext: () => encryption.context,
     rejectUnauthorized: !insecureSkipVerify,
     ...(serverName && { servername: serverName }),
   };

@@ -2,21 +2,25 @@ import { checkOptions, nested, pick, type Spec } from "../../../shared/arguments
 import * as is from "../../../shared/arguments/rules.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
 import { storeErrors } from "../errors.ts";
+import { orFunction } from "../secret.ts";
 
-/** TLS options. Certificates and keys are the contents of PEM files, not paths. */
+/**
+ * TLS options. Certificates and keys are the contents of PEM files, not paths. To rotate one, pass a synchronous
+ * function, which is called for each new connection.
+ */
 export interface TlsOptions {
   /** Trusted CA certificates. Default: the CAs that Node trusts. */
-  readonly ca?: string | Uint8Array;
+  readonly ca?: string | Uint8Array | (() => string | Uint8Array);
   /** The client certificate for mTLS. Set `cert` and `key` together. */
-  readonly cert?: string | Uint8Array;
-  readonly key?: string | Uint8Array;
+  readonly cert?: string | Uint8Array | (() => string | Uint8Array);
+  readonly key?: string | Uint8Array | (() => string | Uint8Array);
   /** The name to verify in the server's certificate. Default: the endpoint's host. */
   readonly serverName?: string;
   /** Skips certificate verification, which allows man-in-the-middle attacks. For tests and debugging. Default false. */
   readonly insecureSkipVerify?: boolean;
 }
 
-const pem = is.secret(is.textOrBytes, "PEM text as a string or a Uint8Array");
+const pem = orFunction(is.secret(is.textOrBytes, "PEM text as a string or a Uint8Array"));
 
 const TLS: Spec<TlsOptions> = { ca: pem, cert: pem, key: pem, serverName: is.text, insecureSkipVerify: is.boolean };
 

@@ -24,7 +24,7 @@ import type { Ticket } from "../overload/send-window.ts";
 import { explainOversize } from "../request-size.ts";
 import { Admission } from "./admission.ts";
 import { classifyFailure } from "./classify-failure.ts";
-import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
+import { awaitsNewPassword, type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
 import type { Connected, Member } from "./member.ts";
 import type { Members } from "./members.ts";
@@ -161,6 +161,7 @@ export class Calls {
         return { response, sentAt };
       } catch (error) {
         failure = error;
+        if (awaitsNewPassword(error)) stalls?.failed(error as Error);
         const sent = token !== null && sentAt > 0 && error !== ctx.reason;
         if (!(error instanceof CallFailure))
           throw kind.isRead || !sent ? explainTimeout(ctx, error) : this.#outcomeUnknown(ctx, error);

@@ -1,10 +1,12 @@
-import { GrpcStatus, type QuorateError } from "../../../errors.ts";
+import type { Clock } from "../../../environment.ts";
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { authenticate } from "../../../shared/wire/methods.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { CallFailure, type Channel } from "../channel.ts";
 import { storeErrors } from "../errors.ts";
+import { currentSecret } from "../secret.ts";
 import type { Connected } from "./member.ts";
-import type { UserCredentials } from "./options.ts";
+import type { UserOptions } from "./options.ts";
 
 /**
  * Exchanges a username and password for the auth token that every call carries. Tokens expire: each etcd member drops a
@@ -14,7 +16,7 @@ import type { UserCredentials } from "./options.ts";
  * If the cluster has authentication disabled, no token is sent.
  */
 export class Credentials {
-  readonly #user: UserCredentials | null;
+  readonly #user: UserOptions | null;
   /** The current token. Empty if authentication is disabled or no user is configured, and null if a login is needed. */
   #token: string | null;
   /**
@@ -22,8 +24,11 @@ export class Credentials {
    * another.
    */
   readonly #logins = new Map<Channel, Promise<string>>();
+  readonly #clock: Clock;
+  #hasLoggedIn = false;
 
-  constructor(user: UserCredentials | null) {
+  constructor(user: UserOptions | null, clock: Clock) {
+    this.#clock = clock;
     this.#user = user;
     this.#token = user === null ? "" : null;
   }
@@ -86,19 +91,32 @@ export class Credentials {
   }
 
   async #login(channel: Channel, timeoutMs: number): Promise<string> {
-    const user = this.#user as UserCredentials;
+    const { name, password: secret } = this.#user as UserOptions;
+    const refuse = (cause: Error): never => {
+      // The cluster and the function cannot change at the same instant, and consumers must outlast the interval.
+      const retryable = this.#hasLoggedIn && typeof secret === "function";
+      const message = `user ${JSON.stringify(name)}: ${cause.message}`;
+      throw new QuorateError("UNAUTHENTICATED", GrpcStatus.unauthenticated, message, { cause, retryable });
+    };
+    const password =
+      typeof secret === "string" ? secret : await currentSecret(secret, "user.password", this.#clock).catch(refuse);
     try {
-      const { token } = await channel.call(authenticate, user, { timeoutMs });
+      const { token } = await channel.call(authenticate, { name, password }, { timeoutMs });
       this.#token = token;
+      this.#hasLoggedIn = true;
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
       if (error.code === "AUTH_NOT_ENABLED") this.#token = "";
-      else if (isLoginRejected(error))
-        throw storeErrors.unauthenticated(`user ${JSON.stringify(user.name)}: ${error.message}`, error);
+      else if (isLoginRejected(error)) return refuse(error);
       else throw error;
     }
     return this.#token;
   }
+}
+
+/** Whether a login failed with a password function that has worked before. */
+export function awaitsNewPassword(error: unknown): boolean {
+  return error instanceof QuorateError && error.code === "UNAUTHENTICATED" && error.retryable;
 }
 
 /**

@@ -5,6 +5,7 @@ import { timerDuration } from "../../../shared/arguments/times.ts";
 import type { Dialler } from "../channel.ts";
 import type { Diagnostics } from "../diagnostics.ts";
 import type { ProcessIdentity } from "../process-identity.ts";
+import { orFunction, type Secret } from "../secret.ts";
 
 /** A username and password. */
 export interface UserCredentials {
@@ -12,8 +13,14 @@ export interface UserCredentials {
   readonly password: string;
 }
 
+/** A username, and a password or a function that is called for each login. */
+export interface UserOptions {
+  readonly name: string;
+  readonly password: Secret;
+}
+
 export const credentials: Rule = is.objectOr(
-  nested<UserCredentials>({ name: required(is.text), password: required(is.secret(is.text, "a string")) }),
+  nested<UserOptions>({ name: required(is.text), password: required(orFunction(is.secret(is.text, "a string"))) }),
   // A string here is likely to be "name:password", so it is treated as a secret and left out of the error message.
   is.secret(is.objectWith("an object"), "{ name, password }"),
 );
@@ -61,7 +68,7 @@ export interface RemoteStoreOptions extends Partial<RemoteLimits> {
   readonly clock: Clock;
   readonly random: Random;
   /** Credentials, for clusters with authentication enabled. */
-  readonly user?: UserCredentials;
+  readonly user?: UserOptions;
   /** Channels to publish diagnostics to. Default: none. */
   readonly diagnostics?: Diagnostics;
   /** The host and process ID that label this client's locks and workers. Default: none. */

@@ -144,7 +144,7 @@ export class RemoteStore implements ObservedStore {
     };
     const onRetry = (description: string, endpoint: string, error: QuorateError): void =>
       publishDiagnostic(this, "quorate:retry", () => ({ store: this, what: description, endpoint, error }));
-    const credentials = new Credentials(options.user ?? null);
+    const credentials = new Credentials(options.user ?? null, clock);
     const identity = this.#identity;
     const checkRevision = (key?: string): void => this.#checkRevision(key);
     const onClusterMismatch = (error: QuorateError): void => {

@@ -20,7 +20,7 @@ import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
 import { KEEP_HISTORY_INTERVAL_MS, type WatchCall, type WatchRequest } from "../store.ts";
 import { classifyFailure } from "./classify-failure.ts";
-import { type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
+import { awaitsNewPassword, type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
 import type { InFlightCalls } from "./in-flight-calls.ts";
 import type { Connected } from "./member.ts";
@@ -220,7 +220,8 @@ export class Watches {
       this.#detectProgressOrder(stream, connected, token);
       return stream;
     } catch (error) {
-      if (!(error instanceof CallFailure)) throw error;
+      if (awaitsNewPassword(error)) this.#options.stalls?.failed(error as Error);
+      else if (!(error instanceof CallFailure)) throw error;
       this.#needsBackoff = true;
       return null;
     }

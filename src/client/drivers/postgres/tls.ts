@@ -93,7 +93,8 @@ function fromOption(url: PostgresUrl, config: Config, tls: TlsOptions): SslOverr
   }
   const file = FILES.find((name) => url.get(name) !== undefined);
   if (file !== undefined) throw url.invalid(`has ${file}, but tls is set: give all certificates in one of them`);
-  const { context, serverName, insecureSkipVerify } = encryptionOf(grpcSettings({ tls }).tls ?? {});
+  const encryption = encryptionOf(grpcSettings({ tls }).tls ?? {});
+  const { serverName, insecureSkipVerify } = encryption;
   const agrees = insecureSkipVerify ? /^(1|true|require|no-verify)$/ : ON;
   for (const name of ["ssl", "sslmode", "sslpassword", "uselibpqcompat"]) {
     const value = url.get(name);
@@ -104,7 +105,7 @@ function fromOption(url: PostgresUrl, config: Config, tls: TlsOptions): SslOverr
   }
   config["ssl"] = true;
   return (_, host) => ({
-    secureContext: context,
+    secureContext: encryption.context,
     servername: serverName,
     rejectUnauthorized: !insecureSkipVerify,
     // `pg` replaces `servername` with a host name, and its older versions check an IP address as "localhost".

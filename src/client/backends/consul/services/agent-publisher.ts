@@ -30,6 +30,8 @@ export class AgentPublisher implements Publisher {
   /** The agents that may have the instance, with the time at which it expires there. */
   readonly #expiries = new Map<string, number>();
   #lastAgent = "";
+  /** An agent updates the catalog with the token of the registration, so a new token needs a new registration. */
+  #tokenVersion = 0;
   #stored: { readonly agent: string; readonly version: number; readonly until: number } | null = null;
 
   constructor(api: ConsulApi, local: LocalInstance, ttlMs: number) {
@@ -110,8 +112,10 @@ export class AgentPublisher implements Publisher {
     const until = local.clock.now() + this.#ttlMs;
     this.#expiries.set(agent, until);
     this.#lastAgent = agent;
-    if (this.#stored?.version !== version) {
-      await this.#put(agent, "service/register", definitionOf(local, this.owner.toString(16), this.#ttlMs));
+    if (this.#stored?.version !== version || this.#tokenVersion !== this.#api.tokenVersion) {
+      const { tokenVersion } = this.#api;
+      await this.#register(agent);
+      this.#tokenVersion = tokenVersion;
       await this.#put(agent, `check/update/${checks.state}`, {
         Status: record.state === "up" ? "passing" : "critical",
       });
@@ -150,7 +154,9 @@ export class AgentPublisher implements Publisher {
     const attempt = async (): Promise<void> => {
       try {
         const { value } = await this.#read(agent);
-        if (value !== undefined && ownerOf(value) === this.owner) await this.#deregister(agent);
+        if (value === undefined || ownerOf(value) !== this.owner) return;
+        if (this.#tokenVersion !== this.#api.tokenVersion) await this.#register(agent);
+        await this.#deregister(agent);
       } catch (error) {
         if (this.local.clock.now() < expiry) throw error;
       }
@@ -161,6 +167,10 @@ export class AgentPublisher implements Publisher {
   #read(agent?: string): Promise<ApiResponse<CatalogService>> {
     const pinned = agent === undefined ? {} : { agent };
     return this.#api.request("GET", `agent/service/${this.serviceId}`, { ...pinned, local: true, background: true });
+  }
+
+  #register(agent: string): Promise<unknown> {
+    return this.#put(agent, "service/register", definitionOf(this.local, this.owner.toString(16), this.#ttlMs));
   }
 
   #deregister(agent: string): Promise<unknown> {

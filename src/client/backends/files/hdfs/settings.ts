@@ -1,8 +1,8 @@
-import type { AgentOptions } from "node:https";
 import { userInfo } from "node:os";
 import { checkOptions, invalidArgument, type Spec } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
+import type { SecureAgentOptions } from "../../../../shared/node/secure-agent.ts";
 import { DEFAULT_CONNECT_TIMEOUT_MS } from "../../../drivers/connect.ts";
 import { type ParsedUrl, parseUrl, redactUrl, type UrlSyntax } from "../../../drivers/url.ts";
 import { agentOptions, DEFAULT_REQUEST_TIMEOUT_MS, REMOTE, type RemoteStorageOptions } from "../remote.ts";
@@ -20,7 +20,7 @@ export interface HdfsSettings {
   /** An absolute path, not encoded. */
   readonly root: string;
   readonly user: string;
-  readonly tls: AgentOptions;
+  readonly tls: SecureAgentOptions;
   readonly connectTimeoutMs: number;
   readonly requestTimeoutMs: number;
 }

@@ -4,9 +4,9 @@
  */
 import { once } from "node:events";
 import { Agent, type ClientRequest, type IncomingMessage, request } from "node:http";
-import { Agent as SecureAgent } from "node:https";
 import type { Socket } from "node:net";
 import { text } from "node:stream/consumers";
+import { secureAgent } from "../../../../shared/node/secure-agent.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { connectionFailed, fromServer, UploadProgress, writeFailure } from "../remote.ts";
 import { errorOf } from "./responses.ts";
@@ -36,7 +36,7 @@ export class Transfer {
     this.#server = `the DataNode ${url.origin}`;
     this.#settings = settings;
     this.#ctx = ctx;
-    const agent = url.protocol === "https:" ? new SecureAgent(settings.tls) : new Agent();
+    const agent = url.protocol === "https:" ? secureAgent(settings.tls) : new Agent();
     this.#request = request(url, { method, agent, headers: { "content-type": "application/octet-stream" } });
     this.#response = new Promise((resolve, reject) => this.#request.once("response", resolve).on("error", reject));
     const settle = (): void => {

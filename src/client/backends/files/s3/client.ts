@@ -1,6 +1,6 @@
 /** Creates the `S3Client` of a storage that was not given one. */
 import { Agent } from "node:http";
-import { Agent as SecureAgent } from "node:https";
+import { secureAgent } from "../../../../shared/node/secure-agent.ts";
 import { agentOptions } from "../remote.ts";
 import type { S3Options } from "./options.ts";
 import type { S3Client, Sdk } from "./sdk.ts";
@@ -12,7 +12,7 @@ export function createClient(sdk: Sdk, options: S3Options): S3Client {
   const config = clientConfig(options);
   const agents = {
     httpAgent: new Agent(AGENT),
-    httpsAgent: new SecureAgent({ ...AGENT, ...agentOptions(options.tls) }),
+    httpsAgent: secureAgent({ ...AGENT, ...agentOptions(options.tls) }),
   };
   const client = new sdk.S3Client({ ...config, requestHandler: agents });
   if (client.config.requestHandler.handle !== undefined) return withUnsignedParts(client);

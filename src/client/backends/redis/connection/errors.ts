@@ -92,6 +92,7 @@ export function errorFromReply(server: string, reply: string): QuorateError {
 
 /** Creates the error for a command that was not sent, because `cause` ended the connection. */
 export function notConnected(server: string, cause: unknown): QuorateError {
+  if (cause instanceof QuorateError && cause.code === "AUTH_FAILED") return cause;
   const reply = replyOf(cause);
   if (reply !== null) return errorFromReply(server, reply);
   const reason = reasonOf(cause);

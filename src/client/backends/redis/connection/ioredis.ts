@@ -4,10 +4,13 @@
  */
 import type { Transport } from "./link.ts";
 
+const CREDENTIALS = ["username", "password", "tls"] as const;
+type Login = { readonly [Name in (typeof CREDENTIALS)[number]]?: unknown };
+
 /** A `Redis` or `Cluster` of ioredis. */
 export interface IoredisClient {
   readonly isCluster: boolean;
-  readonly options: { readonly keyPrefix?: string; readonly db?: number; readonly redisOptions?: object };
+  readonly options: { readonly keyPrefix?: string; readonly db?: number; readonly redisOptions?: Login };
   /** Connection state, which includes the database chosen by the last `SELECT`. */
   readonly condition?: { readonly select?: number } | null;
   readonly stream?: { unref(): void };
@@ -49,14 +52,41 @@ const CLUSTER = {
   scaleReads: "master",
 };
 
-/** Returns a function that creates transports with the settings of the application's client. */
+/** Returns a function that creates transports with the current settings of the application's client. */
 export function ioredisDuplicates(client: IoredisClient): () => Transport {
   if (client.isCluster) {
-    const redisOptions = { ...client.options.redisOptions, ...NODE };
-    return () => transport(client.duplicate([], { ...CLUSTER, redisOptions }));
+    return () => {
+      const redisOptions = { ...client.options.redisOptions, ...NODE };
+      const duplicate = client.duplicate([], { ...CLUSTER, redisOptions });
+      duplicate.on("+node", ({ options }: { readonly options: Login }) =>
+        followCredentials(options, redisOptions, client),
+      );
+      return transport(duplicate);
+    };
   }
   const db = client.condition?.select ?? client.options.db;
   return () => transport(client.duplicate({ ...NODE, ...SENTINEL, db }));
+}
+
+/**
+ * A cluster client reconnects to single nodes by itself, with the options that it has copied for each. This makes such a
+ * copy follow the application's changes. Until then, a startup node keeps its own credentials.
+ */
+function followCredentials(node: Login, copied: Login, client: IoredisClient): void {
+  for (const name of CREDENTIALS) {
+    let own = node[name];
+    Object.defineProperty(node, name, {
+      enumerable: true,
+      configurable: true,
+      get() {
+        const current = client.options.redisOptions?.[name];
+        return current === copied[name] ? own : current;
+      },
+      set(value: unknown) {
+        own = value;
+      },
+    });
+  }
 }
 
 function transport(client: IoredisClient): Transport {

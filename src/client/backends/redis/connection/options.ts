@@ -1,6 +1,7 @@
 import type { Spec } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { GRPC, type TlsOptions } from "../../../connection/grpc/options.ts";
+import { orFunction, type Secret } from "../../../connection/secret.ts";
 import { BACKEND, type BackendOptions } from "../../../drivers/connect.ts";
 
 /**
@@ -20,8 +21,8 @@ export interface RedisOptions extends BackendOptions {
   readonly tls?: TlsOptions;
   /** The ACL user. Default: the username in the URL, or `default`. */
   readonly username?: string;
-  /** The password. Default: the password in the URL. */
-  readonly password?: string;
+  /** The password, or a function that is called for each new connection. Default: the password in the URL. */
+  readonly password?: Secret;
   /** Whether to warn if the server's persistence or eviction settings can lose a lock. Default: true. */
   readonly checkSettings?: boolean;
 }
@@ -30,6 +31,6 @@ export const REDIS_OPTIONS: Spec<RedisOptions> = {
   ...BACKEND,
   tls: GRPC.tls,
   username: is.text,
-  password: is.secret(is.text, "a string"),
+  password: orFunction(is.secret(is.text, "a string")),
   checkSettings: is.boolean,
 };

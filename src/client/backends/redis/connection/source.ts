@@ -1,11 +1,14 @@
 /** The two ways to reach Redis: a URL, or the settings of the application's client. */
+
 import { isIP } from "node:net";
 import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { nodeClock } from "../../../../shared/node/clock.ts";
 import { sharedLookup } from "../../../../shared/node/host-addresses.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import { grpcSettings } from "../../../connection/grpc/options.ts";
 import { type Encryption, encryptionOf } from "../../../connection/grpc/tls.ts";
+import { currentSecret } from "../../../connection/secret.ts";
 import { discoverCluster } from "./cluster.ts";
 import { misconfigured } from "./errors.ts";
 import { type IoredisClient, ioredisDuplicates } from "./ioredis.ts";
@@ -35,8 +38,13 @@ export async function urlSource(text: unknown, options: RedisOptions): Promise<S
   const { createClient } = await loadPeer<{ createClient: (options: object) => NodeRedisClient }>("@redis/client");
   const dial = (kind: string, address: string, { username, password }: Credentials, database = 0): Link => {
     const socket = socketOptions(address, encryption, url.addresses);
-    const settings = { socket, username: username || undefined, password, database, RESP: 2, disableClientInfo: true };
-    return new Link(`${kind} at ${address}`, nodeRedisTransport(createClient, settings));
+    const settings = { socket, username: username || undefined, database, RESP: 2, disableClientInfo: true };
+    const create = (current: string): Transport => nodeRedisTransport(createClient, { ...settings, password: current });
+    const transport =
+      typeof password === "string"
+        ? create(password)
+        : deferred(currentSecret(password, "password", nodeClock), create);
+    return new Link(`${kind} at ${address}`, transport);
   };
   return {
     name: `Redis at ${url.redacted}`,
@@ -48,6 +56,27 @@ export async function urlSource(text: unknown, options: RedisOptions): Promise<S
       if (sentinel === null) return url.cluster ? discoverCluster(pool, addresses) : detectTopology(pool, url);
       const sentinels = newPool((address) => dial("Sentinel", address, sentinel.credentials));
       return discoverPrimary(pool, { pool: sentinels, addresses, name: sentinel.name });
+    },
+  };
+}
+
+/** Creates the transport once the password is known. A `Link` sends nothing before `connect` has resolved. */
+function deferred(password: Promise<string>, create: (password: string) => Transport): Transport {
+  let inner: Transport | undefined;
+  let isDestroyed = false;
+  return {
+    async connect(events) {
+      const current = await password;
+      if (isDestroyed) return;
+      inner = create(current);
+      await inner.connect(events);
+    },
+    send: (command, key) => (inner as Transport).send(command, key),
+    subscribe: (channel) => (inner as Transport).subscribe(channel),
+    unsubscribe: (channel) => (inner as Transport).unsubscribe(channel),
+    destroy() {
+      isDestroyed = true;
+      inner?.destroy();
     },
   };
 }

@@ -1,10 +1,11 @@
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import type { Secret } from "../../../connection/secret.ts";
 import { parseUrl } from "../../../drivers/url.ts";
 import type { RedisOptions } from "./options.ts";
 
 export interface Credentials {
   readonly username: string;
-  readonly password: string;
+  readonly password: Secret;
 }
 
 export interface RedisUrl {
