@@ -1,6 +1,7 @@
 /** The encrypting codec. */
 
 import { byteStringOf, type Codec, type Encoded, json, parseJson, partsOf, withParts } from "../client/kv/codec.ts";
+import { callEncode } from "../client/kv/codec-calls.ts";
 import {
   CIPHERTEXT_PREFIX,
   ENCRYPTION,
@@ -50,11 +51,11 @@ export function encrypted<Out, In = Out>(options: EncryptedOptions<In, Out>): Co
 function around<In, Out>(inner: Codec<In, Out>, encryption: Encryption, plain = inner): Codec<In, Out> {
   const encode = (value: In): Encoded => {
     if (encryption.decryptOnly) {
-      const encoded = plain.encode(value);
+      const encoded = callEncode(plain, value);
       // Readers would decrypt a plain value that starts like a ciphertext, so that one is encrypted.
       if (keyIdOf(byteStringOf(encoded, "a value")) === undefined) return encoded;
     }
-    return encryption.encrypt(inner.encode(value));
+    return encryption.encrypt(callEncode(inner, value));
   };
   return {
     encode: Object.defineProperty(encode, ENCRYPTION, { value: encryption }),

@@ -1,9 +1,11 @@
 /** A map that every site can write. A key keeps all its concurrent values, until a write that has seen them replaces them. */
+
 import { Backoff } from "../client/connection/backoff.ts";
 import { stoppable } from "../client/connection/stoppable.ts";
 import type { CallOptions, ReadOptions } from "../client/connection/store.ts";
 import { isRetryable, OperationContext } from "../client/context/operation-context.ts";
 import { byteStringOf, type Codec, decodeWith } from "../client/kv/codec.ts";
+import { callEncode } from "../client/kv/codec-calls.ts";
 import type { Keys } from "../client/kv/key-range.ts";
 import { closedSince } from "../client/kv/list-and-watch.ts";
 import type { RangeOptions } from "../client/kv/pages.ts";
@@ -104,7 +106,7 @@ export class ReplicaMap<In = string, Out = In> {
    * @throws QuorateError `INVALID_ARGUMENT`; `OUTCOME_UNKNOWN` if the time ran out while the write was in doubt
    */
   async put(key: string, value: In, options?: ReplicaWriteOptions): Promise<void> {
-    const encoded: unknown = this.#codec.encode(value);
+    const encoded: unknown = callEncode(this.#codec, value);
     if (typeof encoded !== "string" && !(encoded instanceof Uint8Array)) {
       throw badValue(
         value,

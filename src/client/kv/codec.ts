@@ -14,6 +14,7 @@ import { type DateWarning, parseStored, stringifyExact } from "../../shared/argu
 import * as is from "../../shared/arguments/rules.ts";
 import { byteString, byteStringOfText, bytesOf, isShortAscii, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
+import { callDecode, callEncode, handleIfPromise } from "./codec-calls.ts";
 import { malformed, notJson, notText } from "./errors.ts";
 
 /** An encoded value. Strings are stored as UTF-8. */
@@ -173,7 +174,7 @@ export function parseJson(value: Encoded): unknown {
 /** @throws QuorateError `INVALID_VALUE` */
 export function validate<Out>(schema: Schema<unknown, Out>, value: unknown, where: string): Out {
   const result = schema["~standard"].validate(value);
-  if (result instanceof Promise) {
+  if (handleIfPromise(result)) {
     throw invalidArgument(
       `the ${schema["~standard"].vendor} schema validates asynchronously: use a synchronous schema`,
     );
@@ -205,13 +206,13 @@ export function byteStringOf(value: Encoded, description: string): ByteString {
 
 /** Encodes a value with a codec, and returns it as a byte string for the store. */
 export function encodeWith<In>(codec: Codec<In, unknown>, value: In): ByteString {
-  return byteStringOf(codec.encode(value), "a value");
+  return byteStringOf(callEncode(codec, value), "a value");
 }
 
 export function decodeWith<Out>(codec: Codec<never, Out>, value: ByteString): Out {
   const decodeText = textDecoders.get((codec as { readonly decode: object }).decode);
   if (decodeText !== undefined && isShortAscii(value)) return decodeText(value) as Out;
-  return codec.decode(bytesOf(value));
+  return callDecode(codec, bytesOf(value));
 }
 
 /** @throws QuorateError `MALFORMED` */

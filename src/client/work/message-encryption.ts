@@ -23,10 +23,26 @@ export function warnKeyMissing(clock: Clock, source: string, error: unknown): vo
   logOf(clock).warnOnce(message, "QUORATE_ENCRYPTION_KEY_MISSING");
 }
 
+function isNotEncrypted(error: unknown): boolean {
+  return (error as { readonly code?: unknown } | null)?.code === "NOT_ENCRYPTED";
+}
+
+const TOMBSTONE_REMEDY = "in encrypted(), set allowPlaintext: true and a plaintextCodec that accepts empty input";
+const TOMBSTONE_REFUSED = `a tombstone has no value, so it is not encrypted: ${TOMBSTONE_REMEDY}`;
+
+/** Returns what a codec's error means for a tombstone, for which `allowPlaintext` alone is no remedy. */
+export function tombstoneError(error: unknown): unknown {
+  if (!isNotEncrypted(error)) return error;
+  return new QuorateError("NOT_ENCRYPTED", GrpcStatus.failedPrecondition, TOMBSTONE_REFUSED);
+}
+
 /** @param error why a message has become a dead letter */
 export function warnIfNotEncrypted(clock: Clock, source: string, error: unknown): void {
-  if ((error as { readonly code?: unknown } | null)?.code !== "NOT_ENCRYPTED") return;
-  const message = `${source}: plain messages become dead letters: set allowPlaintext: true in encrypted(), and replay them`;
+  if (!isNotEncrypted(error)) return;
+  const message =
+    messageOf(error) === TOMBSTONE_REFUSED
+      ? `${source}: tombstones become dead letters: ${TOMBSTONE_REMEDY}; replay one only if its key has no newer message`
+      : `${source}: plain messages become dead letters: set allowPlaintext: true in encrypted(), and replay them`;
   logOf(clock).warnOnce(message, "QUORATE_NOT_ENCRYPTED");
 }
 

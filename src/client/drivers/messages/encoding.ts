@@ -2,18 +2,20 @@
  * Encodes and decodes message bodies and headers for brokers. There is no envelope, so native clients can read and
  * write them.
  */
+
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { type Codec, plain } from "../../kv/codec.ts";
-import { decodingError } from "../../work/message-encryption.ts";
+import { callDecode, callEncode } from "../../kv/codec-calls.ts";
+import { decodingError, tombstoneError } from "../../work/message-encryption.ts";
 
 /**
  * Encodes a message body. Bytes are copied, because the caller may reuse its buffer before the message is written.
  * @throws QuorateError `INVALID_ARGUMENT`, or the codec's error
  */
 export function encodeBody<In>(codec: Codec<In, unknown>, value: In, call: string, maxBytes: number): Buffer {
-  const encoded: unknown = codec.encode(value);
+  const encoded: unknown = callEncode(codec, value);
   if (typeof encoded !== "string" && !(encoded instanceof Uint8Array)) {
     throw invalidArgument(
       `${call}: the value is of type ${typeof encoded}: pass a string or a Uint8Array, or set { codec: json() }`,
@@ -29,8 +31,8 @@ export function encodeBody<In>(codec: Codec<In, unknown>, value: In, call: strin
 }
 
 /**
- * Returns the decoded value or, if decoding fails, the reason to record in the dead letter. A missing body is read as
- * an empty one.
+ * Returns the decoded value or, if decoding fails, the reason to record in the dead letter. A missing body, or the null
+ * of a Kafka tombstone, is read as an empty one.
  */
 export function decodeBody<Out>(
   codec: Codec<never, Out>,
@@ -39,9 +41,10 @@ export function decodeBody<Out>(
   try {
     // Codecs other than `plain` get a copy: the handler may modify it, and a retry or dead letter needs the original
     // bytes.
-    return { value: codec.decode(body && codec.decode === plain.decode ? body : new Uint8Array(body ?? [])) };
+    return { value: callDecode(codec, body && codec.decode === plain.decode ? body : new Uint8Array(body ?? [])) };
   } catch (thrown) {
-    const error = decodingError(codec, Buffer.from(body ?? []).toString("latin1"), thrown);
+    const error =
+      body === null ? tombstoneError(thrown) : decodingError(codec, Buffer.from(body ?? []).toString("latin1"), thrown);
     return { reason: `the message cannot be read: ${reasonOf(error)}`, error };
   }
 }

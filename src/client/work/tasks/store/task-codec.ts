@@ -31,6 +31,7 @@ import {
   partsOf,
   STRUCTURED_PREFIX,
 } from "../../../kv/codec.ts";
+import { callDecode, callEncode } from "../../../kv/codec-calls.ts";
 import { encryptionOf, keyIdOf, notEncrypted } from "../../../kv/encryption.ts";
 import { MAX_PAYLOAD_BYTES } from "../../chunks.ts";
 import { notStoredHead } from "../state/large-value.ts";
@@ -284,11 +285,11 @@ function looksStructured(text: string): boolean {
 }
 
 function wrap(codec: Codec<unknown>, value: unknown): unknown {
-  const encoded = codec.encode(value);
+  const encoded = callEncode(codec, value);
   if (typeof encoded !== "string") return { [BYTES]: btoa(byteStringOf(encoded, "the codec's output")) };
   const looksEncrypted = keyIdOf(encoded) !== undefined;
   // Each encryption of a value differs, so a codec that repeats its output has passed on the user's text.
-  if (looksEncrypted && codec.encode(value) !== encoded) {
+  if (looksEncrypted && callEncode(codec, value) !== encoded) {
     throw invalidArgument("a codec around encrypted() leaves errors and logs readable: use encrypted({ keys, codec })");
   }
   if (looksEncrypted || (encoded === value && looksStructured(encoded))) {
@@ -307,7 +308,7 @@ function unwrap(codec: Codec<unknown> | undefined, stored: Wrapped, type: string
     new QuorateError("INVALID_VALUE", GrpcStatus.invalidArgument, `${name} ${problem}: ${remedy}`, { cause });
   if (codec === undefined) throw failure("was written with a codec, and this client has none");
   try {
-    return codec.decode(bytesOf(TEXT in stored ? byteStringOfText(stored[TEXT]) : atob(stored[BYTES])));
+    return callDecode(codec, bytesOf(TEXT in stored ? byteStringOfText(stored[TEXT]) : atob(stored[BYTES])));
   } catch (error) {
     throw failure(`cannot be decoded (${reasonOf(error)})`, error);
   }
