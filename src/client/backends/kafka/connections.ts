@@ -32,7 +32,10 @@ export class Connections implements Disposable {
 
   /** Opens the connection if needed, and returns its protocol versions. */
   async connect(broker: Broker): Promise<Versions> {
-    return await this.#link(broker).ready();
+    return await this.#whenReady(
+      () => this.#link(broker),
+      (_, versions) => versions,
+    );
   }
 
   /**
@@ -53,8 +56,10 @@ export class Connections implements Disposable {
     build: (versions: Versions) => API<Args, Response>,
     ...args: NoInfer<Args>
   ): Promise<Response> {
-    const link = this.#link(broker);
-    return await link.send(build(await link.ready()), ...args);
+    return await this.#whenReady(
+      () => this.#link(broker),
+      (link, versions) => link.send(build(versions), ...args),
+    );
   }
 
   /**
@@ -67,8 +72,9 @@ export class Connections implements Disposable {
     args: NoInfer<Args>,
     onOverdue?: () => void,
   ): Promise<Response> {
-    const attempt = async (link: Link): Promise<Response> => await link.send(build(await link.ready()), ...args);
-    const first = this.#link(broker);
+    const attempt = (choose: () => Link): Promise<Response> =>
+      this.#whenReady(choose, (link, versions) => link.send(build(versions), ...args));
+    let first: Link | undefined;
     const { promise, resolve, reject } = Promise.withResolvers<Response>();
     let spare: Link | undefined;
     const timer = this.#overdue.start(() => {
@@ -77,15 +83,15 @@ export class Connections implements Disposable {
       const second = outsideTrace(() => new Link(this.#peer, broker, this.#options));
       spare = second;
       this.#spares.add(second);
-      attempt(second).then((response) => {
+      attempt(() => second).then((response) => {
         resolve(response);
         if (!this.#spares.has(second) || this.#links.get(addressOf(broker)) !== first) return;
         this.#spares.delete(second);
         this.#links.set(addressOf(broker), second);
-        first.close();
+        first?.close();
       }, reject);
     });
-    attempt(first).then(resolve, reject);
+    attempt(() => (first = this.#link(broker))).then(resolve, reject);
     try {
       return await promise;
     } finally {
@@ -97,6 +103,20 @@ export class Connections implements Disposable {
   [Symbol.dispose](): void {
     this.#closed = true;
     for (const link of [...this.#links.values(), ...this.#spares]) link.close();
+  }
+
+  /** Uses a connection that is logged in. One that refuses a repeated login is replaced once, before anything is sent. */
+  async #whenReady<T>(choose: () => Link, use: (link: Link, versions: Versions) => T | Promise<T>): Promise<T> {
+    let link = choose();
+    let versions: Versions;
+    try {
+      versions = await link.ready();
+    } catch (error) {
+      if (!link.isRenewalRefused) throw error;
+      link = choose();
+      versions = await link.ready();
+    }
+    return await use(link, versions);
   }
 
   #link(broker: Broker): Link {

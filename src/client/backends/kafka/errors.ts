@@ -2,6 +2,7 @@
 
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
+import { escapeControls } from "../../../shared/arguments/control-characters.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../drivers/errors.ts";
@@ -66,8 +67,22 @@ export function isRebalance(error: unknown): boolean {
   return isKafkaError(error, "REBALANCE_IN_PROGRESS", "ILLEGAL_GENERATION", "UNKNOWN_MEMBER_ID");
 }
 
-export function fromConnection(error: unknown, address: string): QuorateError {
-  const chain: (Error & { code?: string; apiId?: string })[] = [];
+/** A broker's login plugin may quote what it was sent, so a reason with this much of the secret is not shown. */
+const QUOTED_LENGTH = 12;
+const MAX_REASON_LENGTH = 500;
+
+function safeReason(reason: string | null | undefined, secret: string | undefined): string | undefined {
+  if (!reason || secret === undefined) return undefined;
+  const checked = reason.slice(0, MAX_REASON_LENGTH + QUOTED_LENGTH);
+  for (let at = 0; at <= Math.max(0, secret.length - QUOTED_LENGTH); at++) {
+    if (checked.includes(secret.slice(at, at + QUOTED_LENGTH))) return undefined;
+  }
+  return escapeControls(reason.slice(0, MAX_REASON_LENGTH));
+}
+
+/** @param secret the password or token, if the error is that of a login */
+export function fromConnection(error: unknown, address: string, secret?: string): QuorateError {
+  const chain: (Error & { code?: string; apiId?: string; serverErrorMessage?: string | null })[] = [];
   for (let link = error; isError(link); link = link instanceof AggregateError ? link.errors[0] : link.cause) {
     chain.push(link);
   }
@@ -82,7 +97,8 @@ export function fromConnection(error: unknown, address: string): QuorateError {
   // authentication error.
   if (root?.code === "PLT_KFK_AUTHENTICATION" || root?.apiId?.includes("SASL")) {
     const remedy = "check the credentials and the mechanism, and that this listener uses SASL";
-    return authFailed(`Kafka at ${address} rejected the login: ${why}; ${remedy}`);
+    const reason = safeReason(root.serverErrorMessage, secret);
+    return authFailed(`Kafka at ${address} rejected the login: ${why}${reason ? ` (${reason})` : ""}; ${remedy}`);
   }
   return unavailable(`${address}: ${why}${hintFor(why)}`, root);
 }

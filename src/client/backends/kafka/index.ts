@@ -1,10 +1,9 @@
 /** `quorate/kafka`: topics and consumer groups on Apache Kafka. */
-import type { ConnectionOptions } from "@platformatic/kafka";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
-import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
+import { GRPC } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { hasCode } from "../../context/operation-context.ts";
@@ -51,7 +50,7 @@ export async function connect(url: string | URL, given?: KafkaOptions): Promise<
   const settings: LinkOptions = {
     connectTimeout: Math.min(options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS, MAX_TIMER_MS),
     credentials: credentialsOf({ ...saslOf(parsed), ...options }),
-    ...((parsed.scheme === "kafkas" || options.tls !== undefined) && tlsOf(options.tls ?? {})),
+    ...((parsed.scheme === "kafkas" || options.tls !== undefined) && { encryption: encryptionOf(options.tls ?? {}) }),
   };
   const cluster = new Cluster(await loadKafka(), parsed.hosts, settings, options.compression);
   return await connectWithTimeout(`Kafka at ${parsed.redacted}`, options, async (ctx) => {
@@ -71,12 +70,4 @@ export async function connect(url: string | URL, given?: KafkaOptions): Promise<
 function saslOf({ username, password, parameters }: ParsedUrl): KafkaOptions {
   const written: object = { mechanism: parameters["mechanism"]?.toUpperCase() };
   return { ...checkOptions<KafkaOptions>("connect", written, OPTIONS), username, password };
-}
-
-function tlsOf(options: TlsOptions): ConnectionOptions {
-  const { context, serverName, insecureSkipVerify } = encryptionOf(options);
-  return {
-    tls: { secureContext: context, rejectUnauthorized: !insecureSkipVerify },
-    tlsServerName: serverName ?? true,
-  };
 }

@@ -1,5 +1,7 @@
 import type { API, Connection, ConnectionOptions } from "@platformatic/kafka";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import type { Encryption } from "../../connection/grpc/tls.ts";
+import { hasCode } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { fromConnection } from "./errors.ts";
 import type { Peer } from "./peer.ts";
@@ -14,6 +16,7 @@ export interface Broker {
 export interface LinkOptions extends ConnectionOptions {
   readonly connectTimeout: number;
   readonly credentials: Credentials | null;
+  readonly encryption?: Encryption;
 }
 
 /** Load balancers drop idle connections without notice, Azure's after 240 s, so the client closes them first. */
@@ -35,8 +38,9 @@ export class Link {
   #ready: Promise<Versions>;
   #reauthenticateAt = Infinity;
   #isClosed = false;
+  #isRenewalRefused = false;
 
-  constructor(peer: Peer, broker: Broker, { credentials, ...options }: LinkOptions) {
+  constructor(peer: Peer, broker: Broker, { credentials, encryption, ...options }: LinkOptions) {
     this.#peer = peer;
     this.#address = addressOf(broker);
     const onSession = (lifetimeMs: number): void => {
@@ -45,6 +49,10 @@ export class Link {
     const tokenTimeoutMs = Math.ceil(options.connectTimeout * TOKEN_FRACTION);
     this.#connection = new peer.Connection("quorate", {
       ...options,
+      ...(encryption && {
+        tls: { secureContext: encryption.context, rejectUnauthorized: !encryption.insecureSkipVerify },
+        tlsServerName: encryption.serverName ?? true,
+      }),
       connectionsMaxIdle: MAX_IDLE_MS,
       ...(credentials && { sasl: saslOptions(peer, credentials, tokenTimeoutMs, onSession) }),
     });
@@ -57,6 +65,11 @@ export class Link {
 
   get isClosed(): boolean {
     return this.#isClosed;
+  }
+
+  /** Whether a repeated login failed. A new connection may accept it, because an open one cannot change its principal. */
+  get isRenewalRefused(): boolean {
+    return this.#isRenewalRefused;
   }
 
   /** Resolves when the connection is open and its login is current. */
@@ -108,7 +121,9 @@ export class Link {
     const loggedIn = Promise.resolve(this.#connection.ready());
     this.#connection.reauthenticate();
     await loggedIn.catch((error: unknown) => {
-      throw this.#fail(error);
+      const failure = this.#fail(error);
+      this.#isRenewalRefused = hasCode(failure, "AUTH_FAILED");
+      throw failure;
     });
     return versions;
   }

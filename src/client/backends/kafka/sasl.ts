@@ -1,12 +1,14 @@
 /** Validates the SASL options, and logs connections in. */
 import { callbackify } from "node:util";
 import type { Connection, SASLCustomAuthenticator, SASLOptions, saslAuthenticateV2 } from "@platformatic/kafka";
-import { invalidArgument, type Rule, type Spec } from "../../../shared/arguments/check.ts";
+import { invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import { currentSecret, orFunction, type Secret } from "../../connection/secret.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { authFailed, unavailable } from "../../drivers/errors.ts";
+import { fromConnection } from "./errors.ts";
 import type { Peer } from "./peer.ts";
 import type { KafkaOptions } from "./types.ts";
 
@@ -22,8 +24,8 @@ interface Bearer {
 
 interface Password {
   readonly mechanism: "PLAIN" | "SCRAM-SHA-256" | "SCRAM-SHA-512";
-  readonly username: string;
-  readonly password: string;
+  readonly username: Secret;
+  readonly password: Secret;
 }
 
 export type Credentials = Bearer | Password;
@@ -32,13 +34,12 @@ export type Credentials = Bearer | Password;
 const TOKEN = /^\s*[!-~]+\s*$/;
 const TOKEN_FORM = 'the access token as a string, without "Bearer "';
 const tokenText = is.secret(is.matching(TOKEN, ""), `${TOKEN_FORM}, or a function that returns it`);
-const token: Rule = (value, call, name) => (typeof value === "function" ? value : tokenText(value, call, name));
 
 export const SASL: Spec<SaslOptions> = {
-  username: is.nonEmptyText,
-  password: is.secret(is.nonEmptyText, "a non-empty string"),
+  username: orFunction(is.nonEmptyText),
+  password: orFunction(is.secret(is.nonEmptyText, "a non-empty string")),
   mechanism: is.oneOf("PLAIN", "SCRAM-SHA-256", "SCRAM-SHA-512", "OAUTHBEARER"),
-  token,
+  token: orFunction(tokenText),
   oauthBearerExtensions: is.recordOf(is.secret(is.matching(/^[ -~]+$/, ""), "printable ASCII text")),
 };
 
@@ -92,18 +93,37 @@ export function saslOptions(
   return { mechanism: credentials.mechanism, authenticate };
 }
 
-function sendPassword(peer: Peer, connection: Connection, exchange: Exchange, login: Password): Promise<Response> {
-  const { mechanism, username, password } = login;
-  if (mechanism === "PLAIN") return peer.saslPlain.authenticate(exchange, connection, username, password);
-  const hash = mechanism === "SCRAM-SHA-256" ? "SHA-256" : "SHA-512";
-  return peer.saslScramSha.authenticate(exchange, connection, hash, username, password);
+async function sendPassword(
+  peer: Peer,
+  connection: Connection,
+  exchange: Exchange,
+  login: Password,
+): Promise<Response> {
+  const [username, password] = await Promise.all([
+    currentSecret(login.username, "username", nodeClock),
+    currentSecret(login.password, "password", nodeClock),
+  ]);
+  const hash = login.mechanism === "SCRAM-SHA-256" ? "SHA-256" : "SHA-512";
+  const response =
+    login.mechanism === "PLAIN"
+      ? peer.saslPlain.authenticate(exchange, connection, username, password)
+      : peer.saslScramSha.authenticate(exchange, connection, hash, username, password);
+  return await withReason(response, connection, password);
+}
+
+/** Adds the broker's reason to a refusal. */
+function withReason(response: Promise<Response>, { host, port }: Connection, secret: string): Promise<Response> {
+  return response.catch((error: unknown) => {
+    throw fromConnection(error, `${host}:${port}`, secret);
+  });
 }
 
 /** Implements RFC 7628. The peer library would take the broker's error challenge for a successful login. */
 async function sendToken(connection: Connection, exchange: Exchange, bearer: Bearer, ms: number): Promise<Response> {
-  const fields = Object.entries({ auth: `Bearer ${await currentToken(bearer, ms)}`, ...bearer.extensions });
+  const token = await currentToken(bearer, ms);
+  const fields = Object.entries({ auth: `Bearer ${token}`, ...bearer.extensions });
   const message = `n,,\x01${fields.map(([name, value]) => `${name}=${value}\x01`).join("")}\x01`;
-  const response = await exchange.async(connection, Buffer.from(message));
+  const response = await withReason(exchange.async(connection, Buffer.from(message)), connection, token);
   if (response.authBytes.length === 0) return response;
   const status = /"status"\s*:\s*"(\w{1,64})"/.exec(response.authBytes.toString())?.[1] ?? "no reason given";
   throw authFailed(

@@ -29,10 +29,10 @@ export interface KafkaOptions extends BackendOptions {
   readonly create?: boolean;
   /** Enables TLS, as `kafkas://` does. */
   readonly tls?: TlsOptions;
-  /** The SASL username. */
-  readonly username?: string;
-  /** The SASL password. */
-  readonly password?: string;
+  /** The SASL username, or a function that is called for each login. */
+  readonly username?: string | (() => string | Promise<string>);
+  /** The SASL password, or a function that is called for each login. */
+  readonly password?: string | (() => string | Promise<string>);
   /** The SASL mechanism. Also the URL parameter `mechanism`. Default: `"OAUTHBEARER"` with a token, or else `"PLAIN"`. */
   readonly mechanism?: "PLAIN" | "SCRAM-SHA-256" | "SCRAM-SHA-512" | "OAUTHBEARER";
   /**
