@@ -41,7 +41,7 @@ export class Broker {
   /** The latest scan of each dead-letter queue. Handles with different options wait for each other too. */
   readonly scans: Map<string, Promise<unknown>> = new Map();
   readonly progress: ProgressMonitor;
-  readonly username: string;
+  readonly username: string | null;
   /** Identifies the client's logger. */
   readonly clock: Clock;
   readonly #dialer: Dialer;

@@ -5,7 +5,7 @@ import { logOf } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
-import { isMissingQueue, NOT_FOUND, replyCode } from "./errors.ts";
+import { failedPrecondition, isMissingQueue, NOT_FOUND, replyCode } from "./errors.ts";
 import { exposeEncodedProperties } from "./wire.ts";
 
 interface Failover {
@@ -120,6 +120,14 @@ export class Connection {
     } finally {
       await closeChannel(channel);
     }
+  }
+
+  /** Replaces the connection's token. If the broker refuses it, the connection closes and this never settles. */
+  async updateSecret(secret: string): Promise<void> {
+    if (typeof this.#model.updateSecret !== "function") {
+      throw failedPrecondition("this amqplib cannot renew a token: run npm install amqplib@latest");
+    }
+    await this.#model.updateSecret(Buffer.from(secret), "renewed");
   }
 
   async close(ctx: OperationContext): Promise<void> {

@@ -20,9 +20,10 @@ export interface Progress {
 
 export class Copies {
   readonly #layout: Layout;
-  readonly #username: string;
+  readonly #username: string | null;
 
-  constructor(layout: Layout, username: string) {
+  /** @param username null if it can change, in which case no copy keeps its user ID */
+  constructor(layout: Layout, username: string | null) {
     this.#layout = layout;
     this.#username = username;
   }

@@ -16,6 +16,7 @@ import { unavailable } from "../../drivers/errors.ts";
 import { type ParsedUrl, parseUrl, type UrlHost, type UrlSyntax } from "../../drivers/url.ts";
 import { Connection } from "./connection.ts";
 import { failedPrecondition, handshakeError } from "./errors.ts";
+import { type Credentials, Login } from "./login.ts";
 import type { RabbitMqOptions } from "./options.ts";
 
 const SYNTAX: UrlSyntax = {
@@ -33,12 +34,13 @@ const REFUSALS = ["AUTH_FAILED", "PERMISSION_DENIED"] as const;
 export class Dialer {
   /** The broker's address, for error messages. */
   readonly target: string;
-  readonly username: string;
+  readonly username: string | null;
   readonly clock: Clock = clientClock();
   readonly #hosts: UrlHost[];
   readonly #vhost: string;
-  readonly #login: Amqp.Options.Connect;
-  readonly #tls: object;
+  readonly #login: Login;
+  readonly #parameters: Amqp.Options.Connect;
+  readonly #tls: () => object;
   readonly #hostTimeoutMs: number;
 
   constructor(text: unknown, options: RabbitMqOptions) {
@@ -48,11 +50,10 @@ export class Dialer {
     this.#vhost = url.path.slice(1) || "/";
     this.#tls = tlsSettings(url, options);
     this.#hostTimeoutMs = (options.connectTimeoutMs ?? DEFAULT_CONNECT_TIMEOUT_MS) / url.hosts.length;
-    this.username = options.username ?? (url.username || "guest");
-    this.#login = {
+    this.#login = new Login(url, options, this.clock);
+    this.username = this.#login.fixedUsername;
+    this.#parameters = {
       protocol: url.scheme,
-      username: this.username,
-      password: options.password ?? (url.password || "guest"),
       vhost: encodeURIComponent(this.#vhost),
       heartbeat: heartbeatSeconds(url, options),
       frameMax: FRAME_BYTES,
@@ -74,10 +75,14 @@ export class Dialer {
    */
   async dial(until: EndSignal, except?: string): Promise<Connection> {
     const amqp = await loadPeer<typeof Amqp>("amqplib");
+    using ctx = new OperationContext(nodeClock, {}, until);
+    const credentials = await ctx.race(this.#login.current());
     const failures: unknown[] = [];
     for (const host of this.#hosts.filter(({ address }) => address !== except)) {
       try {
-        return await this.#open(amqp, host, until);
+        const connection = await this.#open(amqp, host, credentials, until);
+        outsideTrace(() => this.#login.keepCurrent(connection, credentials));
+        return connection;
       } catch (error) {
         if (!hasCode(error, "UNAVAILABLE", "TIMEOUT", ...REFUSALS)) throw error;
         failures.push(error);
@@ -88,13 +93,20 @@ export class Dialer {
     throw refusal ?? unavailable(failures.map(messageOf).join("; "), failures[0]);
   }
 
-  async #open(amqp: typeof Amqp, { host, port, address }: UrlHost, until: EndSignal): Promise<Connection> {
+  async #open(
+    amqp: typeof Amqp,
+    { host, port, address }: UrlHost,
+    credentials: Credentials,
+    until: EndSignal,
+  ): Promise<Connection> {
     using ctx = new OperationContext(nodeClock, { timeoutMs: this.#hostTimeoutMs }, until);
     const socket = new AbortController();
     try {
       ctx.throwIfDone();
-      const settings = { ...this.#tls, noDelay: true, lookup: sharedLookup, signal: socket.signal };
-      const opening = outsideTrace(() => amqp.connect({ ...this.#login, hostname: host, port }, settings));
+      const settings = { ...this.#tls(), noDelay: true, lookup: sharedLookup, signal: socket.signal };
+      const opening = outsideTrace(() =>
+        amqp.connect({ ...this.#parameters, ...credentials, hostname: host, port }, settings),
+      );
       opening.catch(() => undefined);
       // amqplib does not export its version. It has used native promises since 0.10.
       if (!isPromise(opening)) throw failedPrecondition("amqplib is older than 0.10: run npm install amqplib@latest");
@@ -115,11 +127,12 @@ function heartbeatSeconds({ parameters }: ParsedUrl, { heartbeatMs }: RabbitMqOp
   return heartbeatMs === undefined ? Number(heartbeat) : Math.ceil(heartbeatMs / 1_000);
 }
 
-function tlsSettings(url: ParsedUrl, { tls }: RabbitMqOptions): object {
+function tlsSettings(url: ParsedUrl, { tls }: RabbitMqOptions): () => object {
   if (url.scheme === "amqp") {
-    if (tls === undefined) return {};
+    if (tls === undefined) return () => ({});
     throw invalidArgument(`connect: the URL ${url.redacted} is not encrypted, but tls is set; use amqps://`);
   }
-  const { context, serverName, insecureSkipVerify } = encryptionOf(grpcSettings({ tls: tls ?? {} }).tls ?? {});
-  return { secureContext: context, servername: serverName, rejectUnauthorized: !insecureSkipVerify };
+  const encryption = encryptionOf(grpcSettings({ tls: tls ?? {} }).tls ?? {});
+  const { serverName, insecureSkipVerify } = encryption;
+  return () => ({ secureContext: encryption.context, servername: serverName, rejectUnauthorized: !insecureSkipVerify });
 }

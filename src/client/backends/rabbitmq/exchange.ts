@@ -100,7 +100,7 @@ export class RabbitExchange<In> implements RabbitMqExchange<In> {
     using ctx = broker.callContext(description, options);
     const route = { exchange: this.name, routingKey: options.routingKey ?? this.#routingKey, levels: 0 };
     const headers = checkHeaders(call, options.headers);
-    const properties = (index: number) => newProperties(messageIdAt(index), headers);
+    const properties = (index: number) => newProperties(messageIdAt(index), headers, options);
     for (const part of encodeInParts(values, (value) =>
       this.#checked(encodeBody(this.#codec, value, call, broker.maxMessageBytes)),
     )) {

@@ -24,8 +24,10 @@ export type * from "./interfaces.ts";
 export type {
   RabbitMqExchangeOptions,
   RabbitMqOptions,
+  RabbitMqPropertyOptions,
   RabbitMqPublishOptions,
   RabbitMqQueueOptions,
+  RabbitMqSendOptions,
 } from "./options.ts";
 
 /**

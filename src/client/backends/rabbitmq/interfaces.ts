@@ -14,7 +14,12 @@ import type {
   QueueProvider,
   SentMessage,
 } from "../../work/interfaces.ts";
-import type { RabbitMqExchangeOptions, RabbitMqPublishOptions, RabbitMqQueueOptions } from "./options.ts";
+import type {
+  RabbitMqExchangeOptions,
+  RabbitMqPublishOptions,
+  RabbitMqQueueOptions,
+  RabbitMqSendOptions,
+} from "./options.ts";
 
 /** The AMQP properties that a message's publisher set. */
 export interface RabbitMqProperties {
@@ -54,6 +59,10 @@ export interface RabbitMqDeadLetter<T = unknown> extends QueueDeadLetter<T>, Rab
 /** A queue on RabbitMQ. */
 export interface RabbitMqQueue<In, Out = In> extends MessageQueue<In, Out> {
   readonly deadLetters: BulkDeadLetterQueue<RabbitMqDeadLetter<Out>>;
+  /** Resolves when a majority of the queue's replicas has stored the message. */
+  send(value: In, options?: RabbitMqSendOptions): Promise<SentMessage>;
+  /** Sends messages in as few round trips as possible. Not atomic. */
+  sendAll(values: readonly In[], options?: RabbitMqSendOptions): Promise<readonly SentMessage[]>;
   consumer(options?: MessageConsumerOptions): MessageConsumer<RabbitMqMessage<Out>>;
   process(
     handle: (message: RabbitMqMessage<Out>) => Promise<unknown>,

@@ -2,20 +2,26 @@ import { badValue, MISPLACED, type Rule, type Spec, STRICT } from "../../../shar
 import * as is from "../../../shared/arguments/rules.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
+import { orFunction } from "../../connection/secret.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
-import { BROKER_QUEUE } from "../../drivers/messages/option-rules.ts";
-import type { MessageQueueOptions } from "../../work/interfaces.ts";
+import { BROKER_QUEUE, BROKER_SEND } from "../../drivers/messages/option-rules.ts";
+import type { MessageQueueOptions, MessageSendOptions } from "../../work/interfaces.ts";
 import { messageHeaders } from "../../work/option-rules.ts";
 
 /** Options of `connect` for RabbitMQ. */
 export interface RabbitMqOptions extends Omit<BackendOptions, "sessionTtlMs"> {
   /** Certificates for an `amqps` URL. */
   readonly tls?: TlsOptions;
-  /** The username for authentication. Defaults to the URL's username, or `guest` if the URL has none. */
-  readonly username?: string;
-  /** The password for authentication. Defaults to the URL's password, or `guest` if the URL has none. */
-  readonly password?: string;
+  /** The username, or a function that is called for each new connection. Default: the URL's, or else `guest`. */
+  readonly username?: string | (() => string | Promise<string>);
+  /** The password, or a function that is called for each new connection. Default: the URL's, or else `guest`. */
+  readonly password?: string | (() => string | Promise<string>);
+  /**
+   * Also calls the `password` function at this interval, in ms, and sends a changed result on the open connections. Set it
+   * for OAuth 2 tokens, because the broker denies access once a connection's token has expired. Default: never.
+   */
+  readonly passwordRefreshMs?: number;
   /** Heartbeat timeout in ms, rounded up to seconds. Default: the URL's `heartbeat` (seconds), or 10 s. */
   readonly heartbeatMs?: number;
   /**
@@ -43,8 +49,19 @@ export interface RabbitMqExchangeOptions {
   readonly routingKey?: string;
 }
 
+/** The AMQP properties that a sender can set, each of at most 255 bytes. Consumers find them in `properties`. */
+export interface RabbitMqPropertyOptions {
+  /** The MIME type of the body, such as `application/json`. It does not select a codec. */
+  readonly contentType?: string | undefined;
+  /** Relates the message to another, such as a reply to its request. */
+  readonly correlationId?: string | undefined;
+}
+
+/** Options of a queue's `send` and `sendAll` on RabbitMQ. */
+export interface RabbitMqSendOptions extends MessageSendOptions, RabbitMqPropertyOptions {}
+
 /** Options of an exchange's `publish` and `publishAll`. */
-export interface RabbitMqPublishOptions extends CallOptions {
+export interface RabbitMqPublishOptions extends CallOptions, RabbitMqPropertyOptions {
   /** At most 255 bytes. Default: the `routingKey` option of `exchange`. */
   readonly routingKey?: string;
   readonly headers?: Readonly<Record<string, string>>;
@@ -64,8 +81,13 @@ export const EXCHANGE: Spec<RabbitMqExchangeOptions & { codec: unknown }> = {
   [STRICT]: true,
 };
 
+const PROPERTIES: Spec<RabbitMqPropertyOptions> = { contentType: shortString, correlationId: shortString };
+
+export const SEND: Spec<RabbitMqSendOptions> = { ...BROKER_SEND, ...PROPERTIES };
+
 export const EXCHANGE_PUBLISH: Spec<RabbitMqPublishOptions> = {
   ...is.CALL,
+  ...PROPERTIES,
   routingKey: shortString,
   headers: messageHeaders,
   [STRICT]: true,
@@ -77,8 +99,9 @@ export const RABBITMQ_OPTIONS: Spec<RabbitMqOptions> = {
   logger: BACKEND.logger,
   connectTimeoutMs: BACKEND.connectTimeoutMs,
   tls: GRPC.tls,
-  username: is.text,
-  password: is.secret(is.text, "a string"),
+  username: orFunction(is.text),
+  password: orFunction(is.secret(is.text, "a string")),
+  passwordRefreshMs: timerDuration,
   heartbeatMs: is.number(1_000, 65_535_000),
   requestTimeoutMs: timerDuration,
   maxMessageBytes: is.integer(1, 512 * 2 ** 20),

@@ -7,6 +7,7 @@ import type { QueueDeadLetter } from "../../work/interfaces.ts";
 import { longHeaders, type OwnHeaders } from "./encoded-properties.ts";
 import type { RabbitMqProperties } from "./interfaces.ts";
 import { type Layout, levelHeader, type Route } from "./layout.ts";
+import type { RabbitMqPropertyOptions } from "./options.ts";
 import { encodedPropertiesOf } from "./wire.ts";
 
 export const HEADER = {
@@ -53,12 +54,19 @@ export function checkHeaders(call: string, given: Readonly<Record<string, string
  */
 let latest: { headers: object; now: number; table: object } | undefined;
 
-export function newProperties(messageId: string, headers: object): Options.Publish {
+export function newProperties(
+  messageId: string,
+  headers: object,
+  { contentType, correlationId }: RabbitMqPropertyOptions = {},
+): Options.Publish {
   const now = Date.now();
   if (latest?.headers !== headers || latest.now !== now) {
     latest = { headers, now, table: { ...headers, [HEADER.sentAt]: now } };
   }
-  return { persistent: true, mandatory: true, messageId, headers: latest.table };
+  const properties: Options.Publish = { persistent: true, mandatory: true, messageId, headers: latest.table };
+  if (contentType !== undefined) properties.contentType = contentType;
+  if (correlationId !== undefined) properties.correlationId = correlationId;
+  return properties;
 }
 
 export function delayHeaders(route: Route, delayMs: number): OwnHeaders {

@@ -5,7 +5,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { encodeBody } from "../../drivers/messages/encoding.ts";
 import { type BodyCheck, bodyCheckFor } from "../../drivers/messages/encrypted-names.ts";
-import { BROKER_CONSUMER, BROKER_PROCESS, BROKER_SEND } from "../../drivers/messages/option-rules.ts";
+import { BROKER_CONSUMER, BROKER_PROCESS } from "../../drivers/messages/option-rules.ts";
 import { startProcessor } from "../../drivers/messages/process.ts";
 import { type Codec, codecFor } from "../../kv/codec.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
@@ -18,7 +18,6 @@ import type {
   MessageCounts,
   MessageProcessorOptions,
   MessageQueueOptions,
-  MessageSendOptions,
   SentMessage,
 } from "../../work/interfaces.ts";
 import { rawCodecOf } from "../../work/message-encryption.ts";
@@ -29,6 +28,7 @@ import { RabbitConsumer } from "./consumer.ts";
 import type { QueueContext } from "./context.ts";
 import { RabbitDeadLetters } from "./dead-letters.ts";
 import type { RabbitMqMessage, RabbitMqQueue } from "./interfaces.ts";
+import { type RabbitMqSendOptions, SEND } from "./options.ts";
 import { checkHeaders, delayHeaders, newProperties } from "./properties.ts";
 
 /**
@@ -59,10 +59,10 @@ export class RabbitQueue<In, Out> implements RabbitMqQueue<In, Out> {
     this.#maxLength = options.maxLength ?? Infinity;
   }
 
-  async send(value: In, options?: MessageSendOptions): Promise<SentMessage> {
+  async send(value: In, options?: RabbitMqSendOptions): Promise<SentMessage> {
     const call = "queue.send";
     const { broker, description } = this.#context;
-    options = checkOptions(call, options, BROKER_SEND);
+    options = checkOptions(call, options, SEND);
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.send(value, traced));
     }
@@ -74,11 +74,11 @@ export class RabbitQueue<In, Out> implements RabbitMqQueue<In, Out> {
     return withMessageId({ token: messageId });
   }
 
-  async sendAll(values: readonly In[], options?: MessageSendOptions): Promise<readonly SentMessage[]> {
+  async sendAll(values: readonly In[], options?: RabbitMqSendOptions): Promise<readonly SentMessage[]> {
     const call = "queue.sendAll";
     const { broker, description } = this.#context;
     is.arrayOf(is.anything)(values, call, "values");
-    options = checkOptions(call, options, BROKER_SEND);
+    options = checkOptions(call, options, SEND);
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, options, (traced) => this.sendAll(values, traced));
     }
@@ -150,7 +150,7 @@ export class RabbitQueue<In, Out> implements RabbitMqQueue<In, Out> {
   /** Checks the delay and headers once, and returns a function that sends bodies with them. */
   #prepareSend(
     call: string,
-    options: MessageSendOptions,
+    options: RabbitMqSendOptions,
     ctx: OperationContext,
     messageIdAt: (index: number) => string,
   ): (bodies: Bodies) => Promise<void> {
@@ -164,7 +164,7 @@ export class RabbitQueue<In, Out> implements RabbitMqQueue<In, Out> {
     const waitsForCapacity = options.timeoutMs !== undefined || options.signal !== undefined;
     return ({ indexes, body, isPartial = false }) =>
       sender.send(
-        { indexes, body, isPartial, route, properties: (index) => newProperties(messageIdAt(index), headers) },
+        { indexes, body, isPartial, route, properties: (index) => newProperties(messageIdAt(index), headers, options) },
         limit,
         waitsForCapacity,
         ctx,
