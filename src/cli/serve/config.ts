@@ -53,7 +53,10 @@ export function serveConfig(settings: Settings, report: Report = failFast, hasDa
     snapshotCount: read.integer("snapshot-count"),
     snapshotCatchupEntries: read.integer("snapshot-catchup-entries"),
     quotaBackendBytes: read.integer("quota-backend-bytes"),
-    historyBudgetBytes: read.integer("history-budget-bytes"),
+    // Either setting turns early compaction off, even if it is 0.
+    ...(read.has("history-budget-bytes") || read.has("auto-compaction-retention")
+      ? { historyBudgetBytes: read.integer("history-budget-bytes") }
+      : {}),
     autoCompaction: autoCompaction(read),
     maxRequestBytes: read.integer("max-request-bytes"),
     maxTxnOps: read.integer("max-txn-ops"),

@@ -19,7 +19,7 @@ export function logSettings(logger: Logger, config: ServeConfig): void {
     "snapshot-count": config.snapshotCount,
     "snapshot-catchup-entries": config.snapshotCatchupEntries,
     "quota-backend-bytes": config.quotaBackendBytes,
-    "history-budget-bytes": config.historyBudgetBytes,
+    "history-budget-bytes": config.historyBudgetBytes ?? Number(flagNamed("history-budget-bytes")?.fallback),
     "max-request-bytes": config.maxRequestBytes,
     "max-txn-ops": config.maxTxnOps,
   };

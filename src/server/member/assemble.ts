@@ -37,7 +37,7 @@ import { type Identity, identify } from "./identify.ts";
 import { JoinTransport } from "./join-transport.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { defaultTuning, type MemberTuning } from "./member-tuning.ts";
-import { DEFAULT_HISTORY_BUDGET_BYTES, DEFAULT_QUOTA_BYTES } from "./memory-budget.ts";
+import { DEFAULT_HISTORY_BUDGET_BYTES, DEFAULT_QUOTA_BYTES, memoryGuardOptions } from "./memory-budget.ts";
 import { publish } from "./publish.ts";
 import { otherUrls, queryPeers, surveyPeers } from "./query-peers.ts";
 import { reportUntilRepaired } from "./repair/repair-status.ts";
@@ -267,6 +267,7 @@ async function build(
     maxPendingBytes: tuning.maxPendingBytes,
     maxBacklogBytes: tuning.maxUncommittedBytes / 8,
     maxStateBytes: tuning.maxStateBytes,
+    memoryGuard: memoryGuardOptions(options, tuning),
     knownPeers,
     diskBytes: () => storage.bytes,
     events: {

@@ -85,7 +85,8 @@ export interface MemberOptions {
   readonly quotaBackendBytes?: number;
   /**
    * Bytes of history kept for reads and watches at old revisions. 0 means unlimited. Default: 256 MiB, which `start()`
-   * reduces to fit the available memory.
+   * reduces to fit the available memory. Without this option and a retention, `startMember()` also compacts when
+   * memory is about to run out.
    */
   readonly historyBudgetBytes?: number;
   /** Compaction by age or revision count, in addition to the history budget. Default: off. */

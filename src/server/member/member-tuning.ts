@@ -7,6 +7,7 @@ import type { TransportLimits } from "../peers/limits.ts";
 import { defaultSegmentBytes } from "../persistence/open-storage.ts";
 import { defaultReusePolicy, type ReusePolicy } from "../persistence/recycled-segments.ts";
 import { type CommitDelayPolicy, defaultCommitDelay } from "../replica/commit-delay.ts";
+import type { MemoryCeiling } from "../replica/memory-guard.ts";
 
 const MIB = 1024 ** 2;
 
@@ -50,6 +51,8 @@ export interface MemberTuning {
   readonly maxPendingCommands: number;
   readonly maxPendingBytes: number;
   readonly maxStateBytes: number;
+  /** Absent if memory is unlimited. */
+  readonly memoryCeiling?: MemoryCeiling;
   /** Bytes charged against the quota for each key, in addition to the key's size. */
   readonly keyReserveBytes: number;
   /** A call times out after this duration plus two election timeouts. */

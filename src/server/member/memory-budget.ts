@@ -1,8 +1,10 @@
 /**
  * Fits a member into its memory limits. Local buffers are always scaled down to fit. A configured quota or history
  * budget is left unchanged, because clients must see the same results whichever member leads. `start()` and `quorate
- * dev` scale down the default quota and history budget.
+ * dev` scale down the default quota and history budget. Other members keep the defaults, and compact early at their
+ * memory ceiling.
  */
+import type { MemoryCeiling, MemoryGuardOptions } from "../replica/memory-guard.ts";
 import { RECORD_OVERHEAD_BYTES } from "../state-machine/record.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { defaultTuning, type MemberTuning } from "./member-tuning.ts";
@@ -27,6 +29,11 @@ const BASE_HEAP_BYTES = 32 * MIB;
 const HEAP_SHARE = 2 / 3;
 const MIN_CAPACITY_BYTES = 5 * MIB;
 const HISTORY_SHARE = 1 / 5;
+/** Measured: a member aborts when its data is within 20 MiB of the heap limit, or 27 MiB if it runs from the sources. */
+const CEILING_MARGIN_BYTES = 36 * MIB;
+/** The fraction of a large heap that is kept free for the garbage collector and for writes in flight. */
+const MIN_FREE_HEAP_SHARE = 1 / 10;
+const MIN_HISTORY_BYTES = 4 * MIB;
 const BUFFERS = [
   "snapshotLogBytes",
   "deferredLogBytes",
@@ -74,7 +81,26 @@ export function fitTuning(
     // A small heap needs small buffers too, because buffered entries move into the heap when they are applied.
     ...withinMemory(tuning, Math.min(total, 2 * heap), maxRequestBytes),
     maxStateBytes: Math.max(MIN_CAPACITY_BYTES, (heap - BASE_HEAP_BYTES) * HEAP_SHARE),
+    memoryCeiling: memoryCeiling({ total, heap }),
   };
+}
+
+/** Unlike `capacityOf`, leaves only the headroom that the member needs to survive, so that history that fits is kept. */
+function memoryCeiling({ total, heap }: MemoryLimits): MemoryCeiling {
+  return {
+    heapBytes: heap - Math.max(CEILING_MARGIN_BYTES, heap * MIN_FREE_HEAP_SHARE),
+    totalBytes: Math.max(total - BASE_BYTES, total / 4),
+    minHistoryBytes: MIN_HISTORY_BYTES,
+  };
+}
+
+/** Allows early compaction only if neither a history budget nor a retention is configured. */
+export function memoryGuardOptions(
+  { historyBudgetBytes, autoCompaction }: Pick<MemberOptions, "historyBudgetBytes" | "autoCompaction">,
+  { memoryCeiling: ceiling }: Partial<MemberTuning>,
+): MemoryGuardOptions | null {
+  const mayCompact = historyBudgetBytes === undefined && (autoCompaction?.mode ?? "off") === "off";
+  return ceiling === undefined ? null : { ...ceiling, mayCompact };
 }
 
 /** Caps each buffer at 1/16 of the limit. The cap is at least 8 MiB, and at least four times `maxRequestBytes`. */

@@ -56,12 +56,11 @@ export class Compactor {
   tick(now: number, keyspace: Keyspace): void {
     if (now < this.#dueAt) {
       // Do not wait for the interval, because one second of writes can be many times the budget.
-      if (this.#proposedRevision <= keyspace.compactRevision)
-        this.#compactTo(this.#targetForBudget(keyspace), keyspace);
+      if (this.#proposedRevision <= keyspace.compactRevision) this.compactTo(this.#targetForBudget(keyspace), keyspace);
       return;
     }
     this.#dueAt = now + CHECK_INTERVAL_MS;
-    this.#compactTo(
+    this.compactTo(
       Math.max(this.#targetForBudget(keyspace), this.#targetForRetention(now, keyspace.revision) ?? -1),
       keyspace,
     );
@@ -96,7 +95,8 @@ export class Compactor {
     return (budget > 0 ? keyspace.compactionTarget(budget) : null) ?? -1;
   }
 
-  #compactTo(target: number, keyspace: Keyspace): void {
+  /** Called on the leader. Proposes a compaction, unless an applied or pending one covers `target`. */
+  compactTo(target: number, keyspace: Keyspace): void {
     if (target <= keyspace.compactRevision || target <= this.#proposedRevision) return;
     this.#proposedRevision = target;
     this.#propose(clusterCommand({ type: "compact", revision: target }));

@@ -4,8 +4,9 @@ import type { Input } from "../consensus/engine.ts";
 import { Compactor } from "./compactor.ts";
 import type { Replica } from "./interface.ts";
 import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
+import { MemoryGuard } from "./memory-guard.ts";
 import type { ReplicaOptions } from "./options.ts";
-import type { Operation, PeerRpc, RpcHandler } from "./peer-rpc.ts";
+import { Operation, type PeerRpc, type RpcHandler } from "./peer-rpc.ts";
 import { SampleFetcher, samplesHandler } from "./sample-fetcher.ts";
 
 export interface MaintenancePorts {
@@ -22,6 +23,7 @@ export class Maintenance {
   readonly #replica: Replica;
   readonly #isLeader: () => boolean;
   readonly #compactor: Compactor;
+  readonly #memoryGuard: MemoryGuard | null;
   readonly #sampleFetcher: SampleFetcher | null;
 
   constructor(replica: Replica, options: ReplicaOptions, { rpc, step, leaderEpoch }: MaintenancePorts) {
@@ -35,7 +37,27 @@ export class Maintenance {
     this.trimmer = new LogTrimmer(options, rpc, step);
     const { samples } = this.#compactor;
     this.#sampleFetcher = samples === null ? null : new SampleFetcher(samples, options, rpc);
-    this.handlers = [retainedIndexHandler(options.engine), samplesHandler(samples, options.environment.clock)];
+    const { memoryGuard, engine, environment, memberId, callTimeoutMs } = options;
+    const compactEarly = (revision: unknown): void => {
+      if (!this.#isLeader() || memoryGuard?.mayCompact !== true) return;
+      if (typeof revision === "number" && Number.isInteger(revision) && revision <= replica.keyspace.revision)
+        this.#compactor.compactTo(revision, replica.keyspace);
+    };
+    const requestCompaction = (revision: number): void => {
+      const { leader } = engine.status;
+      if (leader === memberId) return compactEarly(revision);
+      if (leader === 0n) return;
+      // The guard repeats its request and its warning until history shrinks.
+      rpc()
+        .call(leader, Operation.compactEarly, revision, callTimeoutMs)
+        .catch(() => {});
+    };
+    this.#memoryGuard = memoryGuard ? new MemoryGuard(memoryGuard, requestCompaction, environment.logger) : null;
+    this.handlers = [
+      retainedIndexHandler(engine),
+      samplesHandler(samples, environment.clock),
+      [Operation.compactEarly, (revision) => Promise.resolve(compactEarly(revision))],
+    ];
   }
 
   tick(now: number): void {
@@ -43,6 +65,7 @@ export class Maintenance {
     this.#compactor.samples?.record(now, this.#replica.keyspace.revision);
     this.#sampleFetcher?.tick(now);
     if (this.#isLeader()) this.#compactor.tick(now, this.#replica.keyspace);
+    this.#memoryGuard?.tick(now, this.#replica.keyspace);
   }
 
   /** Called when this member is not the leader. */

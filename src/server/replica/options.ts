@@ -7,6 +7,7 @@ import type { GroupStorage } from "../persistence/storage.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import type { CommitDelayPolicy } from "./commit-delay.ts";
 import type { CompactorOptions } from "./compactor.ts";
+import type { MemoryGuardOptions } from "./memory-guard.ts";
 import type { SnapshotPolicy } from "./snapshot-taker.ts";
 
 export interface ReplicaOptions {
@@ -56,6 +57,8 @@ export interface ReplicaOptions {
    * Heap budget in bytes for live data and history, including history retained by frozen keyspaces. Default: no limit.
    */
   readonly maxStateBytes?: number;
+  /** Absent or null if memory is unlimited. */
+  readonly memoryGuard?: MemoryGuardOptions | null;
   /** Peers to connect to until the log provides the membership. A joining member needs these. */
   readonly knownPeers: readonly { readonly id: MemberId; readonly peerUrls: readonly string[] }[];
   readonly diskBytes: () => number;

@@ -26,6 +26,7 @@ export const Operation = {
   leaseReport: 7,
   revisionSamples: 8,
   history: 9,
+  compactEarly: 10,
 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 

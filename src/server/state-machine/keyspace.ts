@@ -129,6 +129,11 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.historyBytes;
   }
 
+  /** Estimated heap space of live data and history. It depends on the sweep's progress, so it differs between members. */
+  get heapBytes(): number {
+    return Math.max(0, this.liveBytes + this.historyBytes + this.#mvcc.heapAdjustment);
+  }
+
   get leases(): LeaseRegistry {
     return this.#leases;
   }

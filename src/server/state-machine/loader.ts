@@ -11,6 +11,7 @@ import { Reader } from "../../shared/wire/reader.ts";
 import { Alarms } from "./alarms.ts";
 import { Auth } from "./auth/auth.ts";
 import { readAuthChange } from "./auth/change.ts";
+import { heapAdjustment } from "./heap-size.ts";
 import { type Lease, Leases } from "./leases.ts";
 import { Members, readMember } from "./members.ts";
 import { FIRST_REVISION, type MvccInitialState } from "./mvcc.ts";
@@ -45,6 +46,7 @@ export class SnapshotReader {
   #revision = 0;
   #compactRevision = 0;
   #liveBytes = 0;
+  #heapAdjustment = 0;
   #liveKeys = 0;
   #records = 0;
   #last: KeyRecord | null = null;
@@ -115,6 +117,7 @@ export class SnapshotReader {
       compactRevision: this.#compactRevision,
       changes: this.#floor.concat(this.#orderedChanges()),
       liveBytes: this.#liveBytes,
+      heapAdjustment: this.#heapAdjustment,
     };
     return { mvcc, leases: this.#leases, alarms: this.#alarms, members: this.#members, auth: this.#auth };
   }
@@ -223,6 +226,7 @@ export class SnapshotReader {
   #readRecords(r: Reader): void {
     while (r.position < r.length) {
       const record = this.#readRecord(r, this.#last);
+      this.#heapAdjustment += heapAdjustment(record.value.length);
       if (record.modRevision > this.#compactRevision) this.#changes.push(record);
       else if (record.deleted) throw this.#damaged("an unreachable tombstone");
       if (this.#last !== null && record.key === this.#last.key) {

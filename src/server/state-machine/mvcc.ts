@@ -19,6 +19,7 @@
 import { InvariantViolation } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
+import { heapAdjustment } from "./heap-size.ts";
 import { History } from "./history.ts";
 import { type KeyRecord, makeRecord, makeTombstone, recordBytes, setOlder } from "./record.ts";
 import { Tree } from "./tree.ts";
@@ -54,6 +55,7 @@ export interface MvccInitialState {
   /** All changes from `compactRevision` on, in order. */
   readonly changes: Iterable<KeyRecord>;
   readonly liveBytes: number;
+  readonly heapAdjustment: number;
 }
 
 export class Mvcc {
@@ -64,6 +66,7 @@ export class Mvcc {
   #revision: number;
   #compactRevision: number;
   #liveBytes: number;
+  #heapAdjustment: number;
   /** The value of `history.superseded` at the compacted revision. */
   #freed = 0;
   /** The history index of the next change to sweep. */
@@ -81,6 +84,7 @@ export class Mvcc {
     this.#compactRevision = initial?.compactRevision ?? NEVER_COMPACTED;
     this.#sweptRevision = this.#compactRevision;
     this.#liveBytes = initial?.liveBytes ?? 0;
+    this.#heapAdjustment = initial?.heapAdjustment ?? 0;
     for (const record of initial?.changes ?? []) {
       // Versions superseded at the compacted revision itself are not in the store, so they count as 0 bytes.
       this.#history.push(record, record.modRevision > this.#compactRevision ? supersededBytes(record) : 0);
@@ -114,6 +118,11 @@ export class Mvcc {
   /** Bytes of older versions that can still be read, and of tombstones. */
   get historyBytes(): number {
     return this.#history.superseded - this.#freed;
+  }
+
+  /** The sum of `heapAdjustment` over the values that have not been swept. */
+  get heapAdjustment(): number {
+    return this.#heapAdjustment;
   }
 
   /** Bytes that have become history since the store was created or loaded, including compacted ones. */
@@ -238,6 +247,7 @@ export class Mvcc {
   #recordChange(record: KeyRecord): void {
     this.#history.push(record, supersededBytes(record));
     this.#liveBytes += liveBytesChange(record);
+    this.#heapAdjustment += heapAdjustment(record.value.length);
   }
 
   /**
@@ -308,6 +318,7 @@ export class Mvcc {
         more = true;
         break;
       }
+      if (record.older !== null) this.#heapAdjustment -= heapAdjustment(record.older.value.length);
       setOlder(record, null);
       if (record.deleted && this.#tree.get(record.key) === record) this.#tree.delete(record.key);
       this.#sweptRevision = record.modRevision;

@@ -11,6 +11,7 @@ import { type CommandResult, Keyspace } from "../../state-machine/keyspace.ts";
 import { encodeMemberContext, type Member } from "../../state-machine/members.ts";
 import { loadKeyspace } from "../applier.ts";
 import { defaultCommitDelay } from "../commit-delay.ts";
+import type { MemoryGuardOptions } from "../memory-guard.ts";
 import type { SilenceOptions } from "../options.ts";
 import { GroupReplica } from "../replica.ts";
 import { MemoryNetwork, MemoryTransport } from "./memory-network.ts";
@@ -31,6 +32,7 @@ const unused = new Proxy({}, { get: () => () => Promise.reject(new Error("not in
 
 export interface TestClusterOptions {
   readonly maxStateBytes?: number;
+  readonly memoryGuard?: (id: MemberId) => MemoryGuardOptions;
   /** Default: Raft. */
   readonly engine?: EngineKind;
   readonly snapshotEntries?: number;
@@ -145,6 +147,7 @@ export class TestCluster {
       snapshotChunkBytes: 256 << 10,
       snapshotResendMs: 2_000,
       maxStateBytes: this.#options.maxStateBytes ?? Number.POSITIVE_INFINITY,
+      memoryGuard: this.#options.memoryGuard?.(id) ?? null,
       compactor: {
         historyBudgetBytes: this.#options.historyBudgetBytes ?? 0,
         autoCompaction: { mode: "off" },
