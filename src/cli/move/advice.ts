@@ -32,7 +32,7 @@ export function leftBehind(from: Location, to: Location, { files, state: { users
 export function describeOutcome(from: Location, to: Location, { state, keys, survey }: Outcome): string {
   const route = `from ${from.name} to ${to.name}`;
   if (state === "checked")
-    return `would move ${formatCount(keys)} (${formatByteSize(survey.bytes)}) ${route}; nothing was changed\n`;
+    return `would move ${formatCount(keys)} with ${formatByteSize(survey.bytes)} ${route}; nothing was changed\n`;
   const lines = [
     state === "moved"
       ? `moved and verified ${formatCount(keys)} ${route}`
@@ -41,14 +41,19 @@ export function describeOutcome(from: Location, to: Location, { state, keys, sur
       ? "The source is not sealed: stop its members now, or a forgotten worker will repeat work there."
       : "The source is sealed, and keeps its data.",
     `In the application, use ${openingOf(to)}.`,
+    "Also point read-only clients and replica links at the target, and restart them: the source receives no more updates.",
   ];
+  if (to.kind === "postgres")
+    lines.push("Grants do not move: run quorate migrate --grant ROLE on the target for each other role that uses it.");
   if (survey.files > 0) {
     const copy = to.kind === "directory" ? `, or copy them to ${join(to.name, "files")}` : "";
     lines.push(`Give q.files() the storage that holds the files' contents${copy}.`);
   }
   if (from.kind === "postgres")
     lines.push(
-      "inTransaction() and the SQL functions work only in the database that holds the store: change the code that uses them.",
+      from.name.split("?")[0] === to.name.split("?")[0]
+        ? "Change the schema's name in SQL that uses Quorate's functions or views. Within one database, inTransaction() needs no change."
+        : "inTransaction() and the SQL functions work only in the database that holds the store: change the code that uses them.",
     );
   if (survey.state.authEnabled && to.kind !== "postgres")
     lines.push("The source required authentication: confirm with quorate auth status that the target does.");
@@ -62,7 +67,9 @@ function openingOf(to: Location): string {
 }
 
 export function unsealCommand({ kind, name }: Location): string {
-  return `quorate unseal ${kind === "directory" ? "--data-dir" : "--endpoints"} ${JSON.stringify(name)}`;
+  return kind === "directory"
+    ? `quorate unseal --data-dir ${JSON.stringify(name)}`
+    : `quorate unseal --endpoints ${JSON.stringify(name)} (add your credentials and parameters)`;
 }
 
 export function waysOut(from: Location, mayBeSealed: boolean): string {

@@ -68,8 +68,12 @@ function requireUnused({ from, to, seal, state: { contents, copy } }: Plan): voi
   if (copy.moveId !== seal?.moveId && copy.source !== from.name)
     throw usageError(`${to.name} holds an unfinished copy of ${copy.source}: finish that move, or ${remedy}`);
   if (copy.isUsed) {
+    const how =
+      to.kind === "postgres"
+        ? "DROP SCHEMA ... CASCADE, if the schema holds nothing of yours"
+        : 'quorate del "" --prefix, with its --endpoints';
     throw usageError(
-      `a client has written to the unfinished copy in ${to.name}, and copying again would lose those writes: stop that client and check what it did. Then empty the target and run this command again, or ${remedy}`,
+      `a client has written to the unfinished copy in ${to.name}, and copying again would lose those writes: stop that client and check what it did. Then empty the target (${how}) and run this command again, or ${remedy}`,
     );
   }
 }

@@ -1,6 +1,6 @@
 /** Reads `--from` and `--to`, and gives each the client options that apply to it. */
 import { existsSync, realpathSync } from "node:fs";
-import { basename, dirname, join, resolve, sep } from "node:path";
+import { basename, dirname, isAbsolute, join, resolve, sep } from "node:path";
 import type { Command } from "commander";
 import { backendOfUrl } from "../../client/connection/backend-schemes.ts";
 import { redactUrl } from "../../client/drivers/url.ts";
@@ -34,7 +34,11 @@ export function locationsOf(
   for (const [flag] of givenClientFlags(command)) {
     if (flag === "--endpoints" || flag === "--data-dir") throw usageError(`move takes no ${flag}: use --from and --to`);
   }
-  const hasCluster = [kindOf("--from", flags.from), kindOf("--to", flags.to)].includes("cluster");
+  const kinds = [kindOf("--from", flags.from), kindOf("--to", flags.to)];
+  const hasCluster = kinds.includes("cluster");
+  const givenSchema = givenValue(command, terminal, "schema");
+  if (givenSchema?.source === "--schema" && kinds.every((kind) => kind === "postgres"))
+    throw usageError("--schema is ambiguous with two PostgreSQL URLs: remove it, and set ?schema= in each URL");
   const timeoutMs = timeoutOf(valueOf(command, terminal, "commandTimeout"));
   const dialTimeoutMs = timeoutOf(valueOf(command, terminal, "dialTimeout"));
   const locate = (flag: string, text: string): Location => {
@@ -49,7 +53,7 @@ export function locationsOf(
     }
     const postgres = postgresTarget({
       endpoints: { text, source: flag },
-      schema: /[?&]schema=/.test(text) ? null : givenValue(command, terminal, "schema"),
+      schema: givenSchema,
       ...(hasCluster ? { user: null, password: null, tls: null } : postgresCredentials(command, terminal)),
       connectTimeoutMs: Math.max(dialTimeoutMs, timeoutMs),
       timeoutMs,
@@ -79,6 +83,11 @@ function kindOf(flag: string, text: string): Location["kind"] {
   const backend = backendOfUrl(text.trim());
   if (backend === "postgres") return "postgres";
   if (backend !== undefined) throw usageError(`${flag} ${redactUrl(text)} cannot hold a whole store: ${forms}`);
+  if (isAbsolute(text) || /^\.\.?[/\\]/.test(text)) return "directory";
+  if (/[=@]/.test(text))
+    throw usageError(
+      `${flag} contains "=" or "@", so it may be a connection string with a password, and is not shown: ${forms}. Start a path with ./, and give a cluster's credentials with --user`,
+    );
   // A colon before any slash belongs to a scheme or a port, unless it follows a drive letter.
   return /^[^/\\]*:/.test(text) && !/^[a-z]:[/\\]/i.test(text) ? "cluster" : "directory";
 }

@@ -42,6 +42,7 @@ export async function move(from: Location, to: Location, options: MoveOptions, t
   const plan = { from, to, survey, seal, state };
   if (hasMoved(plan)) return { state: "already moved", keys: survey.keys, survey };
   checkSource(plan);
+  await source.requireSealable?.();
   for (const warning of leftBehind(from, to, survey)) display.warn(warning);
   checkTarget(plan);
   if (options.dryRun === true) return { state: "checked", keys: survey.keys, survey };
@@ -75,6 +76,8 @@ export async function move(from: Location, to: Location, options: MoveOptions, t
     });
     return { state: "moved", keys, survey };
   } catch (error) {
+    // Sealing itself may have failed.
+    if (mayBeSealed) mayBeSealed = await source.readSeal().then(Boolean, () => true);
     throw callError(`${causeOf(error)}. ${waysOut(from, mayBeSealed)}`);
   }
 }

@@ -1,6 +1,8 @@
 /** Moves a store into a PostgreSQL schema. */
+import type { AdminConnection } from "../../client/backends/postgres/admin/admin-connection.ts";
 import { bytesOf } from "../../client/backends/postgres/store/wire.ts";
 import { formatCount, type SavedKey } from "../backup/format.ts";
+import { usageError } from "../failure.ts";
 import { connectAdmin, connectPostgres } from "../postgres/connect.ts";
 import { restorePostgres } from "../postgres/restore.ts";
 import type { PostgresTarget } from "../postgres/target.ts";
@@ -20,7 +22,10 @@ export function schemaTarget(postgres: PostgresTarget, display: Display): MoveTa
 /** Uses SQL, because a client would create the schema. */
 async function inspect(postgres: PostgresTarget): Promise<TargetState> {
   using admin = await connectAdmin(postgres);
-  if ((await admin.version()) === 0) return EMPTY;
+  if ((await admin.version()) === 0) {
+    await requireCreatable(admin, postgres);
+    return EMPTY;
+  }
   const { id: s } = admin.schema;
   const [[keys, rows, marker, isUsed] = []] = await admin.query(
     `SELECT keys, (SELECT count(*) FROM ${s}.inbox), marker.value, newest > marker.mod_revision
@@ -34,6 +39,22 @@ async function inspect(postgres: PostgresTarget): Promise<TargetState> {
     contents: keys === "0" ? formatCount(Number(rows), "inbox row") : formatCount(Number(keys)),
     copy: marker ? describeCopy(bytesOf(marker).toString("latin1"), isUsed === "t" || rows !== "0") : null,
   };
+}
+
+async function requireCreatable(admin: AdminConnection, { text }: PostgresTarget): Promise<void> {
+  const [row] = await admin.query(
+    `SELECT quote_ident(current_user),
+       coalesce('USAGE, CREATE ON SCHEMA ' || quote_ident(nspname), 'CREATE ON DATABASE ' || quote_ident(current_database()))
+     FROM (SELECT) one LEFT JOIN pg_namespace n ON nspname = $1
+     WHERE NOT coalesce(has_schema_privilege(n.oid, 'USAGE') AND has_schema_privilege(n.oid, 'CREATE'),
+       has_database_privilege(current_database(), 'CREATE'))`,
+    [admin.schema.name],
+  );
+  if (row === undefined) return;
+  const [role, privilege] = row;
+  throw usageError(
+    `the role ${role} cannot create a store in the schema ${admin.schema.id} of ${text}: connect as another role, or run GRANT ${privilege} TO ${role}`,
+  );
 }
 
 async function fill(postgres: PostgresTarget, transfer: Transfer, display: Display): Promise<number> {

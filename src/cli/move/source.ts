@@ -1,4 +1,5 @@
 /** Reads and seals the source of a move. */
+import { statSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { isError } from "../../errors.ts";
@@ -13,7 +14,14 @@ import type { Connection } from "../client-settings.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { withPostgresSource } from "../postgres/backup.ts";
 import type { PostgresTarget } from "../postgres/target.ts";
-import { readDirectorySeal, readPostgresSeal, type Seal, sealDirectory, sealPostgres } from "../seal/index.ts";
+import {
+  readDirectorySeal,
+  readPostgresSeal,
+  requireSealable,
+  type Seal,
+  sealDirectory,
+  sealPostgres,
+} from "../seal/index.ts";
 import { withCluster } from "./cluster.ts";
 import { requireNoWrites } from "./later-writes.ts";
 import type { Location } from "./location.ts";
@@ -24,6 +32,8 @@ const LOCK_RETRY_MS = 100;
 export interface MoveSource {
   read<T>(use: (data: Source) => Promise<T>): Promise<T>;
   readSeal(): Promise<Seal | null>;
+  /** Checks the privileges that `seal` needs. */
+  requireSealable?(): Promise<void>;
   /** Absent for a cluster. Marking a seal as finished fails if it has been removed. */
   seal?(seal: Seal): Promise<void>;
   /** A cluster's substitute for a seal. */
@@ -57,6 +67,8 @@ function inDirectory(directory: string): MoveSource {
 
 /** A process that keeps trying to open a sealed directory holds its lock for a moment each time. */
 async function load(directory: string): Promise<DataDirectory> {
+  if (statSync(directory, { throwIfNoEntry: false }) === undefined)
+    throw usageError(`--from ${directory} does not exist: check the path, or add the port if you meant a host`);
   const problem = etcdDataProblem(directory);
   if (problem !== null) throw usageError(`--from: ${problem}`);
   for (let attempt = 1; attempt <= LOCK_ATTEMPTS; attempt++) {
@@ -79,6 +91,7 @@ function inPostgres(postgres: PostgresTarget, warn: Admin["warn"]): MoveSource {
       return await result.promise;
     },
     readSeal: () => readPostgresSeal(postgres),
+    requireSealable: () => requireSealable(postgres),
     seal: (seal) => sealPostgres(postgres, seal, { report: warn }),
   };
 }

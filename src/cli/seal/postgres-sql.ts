@@ -8,6 +8,11 @@ const hex = (text: string): string => Buffer.from(text).toString("hex");
 export const READ_SEAL = `SELECT substring(prosrc FROM '-- seal ([0-9a-f]+)') FROM pg_proc p
   JOIN pg_namespace n ON n.oid = pronamespace WHERE nspname = $1 AND proname = 'sealed'`;
 
+/** Returns this role and the owner, if this role cannot seal one of the tables in $1. */
+export const FIND_DENIAL = `SELECT quote_ident(current_user), relowner::regrole FROM pg_class
+  WHERE oid = ANY ($1::regclass[]::oid[])
+    AND NOT (pg_has_role(relowner, 'USAGE') AND has_schema_privilege(relnamespace, 'CREATE')) LIMIT 1`;
+
 /** Describes the transactions with a lock on the tables in $1. Readers count only if $2 is true. */
 export const FIND_BLOCKERS = `SELECT DISTINCT coalesce('backend ' || l.pid, 'the prepared transaction ' || quote_literal(
     (SELECT min(gid) FROM pg_prepared_xacts p JOIN pg_locks x ON x.transactionid = p.transaction

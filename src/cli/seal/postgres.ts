@@ -6,7 +6,7 @@ import { isSeal, type Seal } from "../../shared/wire/seal.ts";
 import { callError, usageError } from "../failure.ts";
 import { connectAdmin } from "../postgres/connect.ts";
 import type { PostgresTarget } from "../postgres/target.ts";
-import { FIND_BLOCKERS, READ_SEAL, sealedTables, sealFunction, sealTriggers } from "./postgres-sql.ts";
+import { FIND_BLOCKERS, FIND_DENIAL, READ_SEAL, sealedTables, sealFunction, sealTriggers } from "./postgres-sql.ts";
 import { requireSameMove } from "./same-move.ts";
 
 /** Less than the default `deadlock_timeout`, so that this command gives way before a user's transaction is aborted. */
@@ -26,6 +26,16 @@ export interface Waiting {
 export async function readPostgresSeal(target: PostgresTarget): Promise<Seal | null> {
   using admin = await connectAdmin(target);
   return await readSeal(admin);
+}
+
+/** Changes nothing. Throws unless the role may create the seal's function and enable its triggers. */
+export async function requireSealable(target: PostgresTarget): Promise<void> {
+  using admin = await connectAdmin(target);
+  const [row] = await admin.query(FIND_DENIAL, [sealedTables(admin.schema, await admin.version())]);
+  if (row === undefined) return;
+  throw usageError(
+    `the role ${row[0]} cannot seal the schema ${admin.schema.id} of ${target.text}: connect as ${row[1]}, which owns its tables and also needs CREATE on the schema`,
+  );
 }
 
 /** Seals a schema once the transactions that have written to it have ended, or updates the seal of the same move. */

@@ -40,7 +40,7 @@ export async function hasStagedIdentity(disk: Disk, directory: string): Promise<
 export async function refuseUnfinishedRestore(disk: Disk, directory: string, names: readonly string[]): Promise<void> {
   if (!(await isUnfinishedRestore(disk, directory, names))) return;
   throw wrongDirectory(
-    `${directory} holds an unfinished restore or repair: run the same quorate snapshot restore or quorate repair again. To start without that data, choose another directory`,
+    `${directory} holds an unfinished restore, repair or move: run the same quorate snapshot restore, quorate repair or quorate move again. To start without that data, choose another directory`,
   );
 }
 

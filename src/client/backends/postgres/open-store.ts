@@ -10,6 +10,7 @@ import { checkInboxIds } from "./connection/inbox-ids.ts";
 import { type Connecting, ensureSchema } from "./connection/migrate.ts";
 import type { Connection } from "./connection/pg.ts";
 import type { Pool } from "./connection/pool.ts";
+import { warnIfSealed } from "./connection/seal.ts";
 import { checkSubscriptions } from "./connection/subscriptions.ts";
 import { type ServerSurvey, surveyServer, surveyTables } from "./connection/survey.ts";
 import { type Dialler, diallerFor, type PostgresTarget } from "./connection/target.ts";
@@ -86,6 +87,7 @@ async function check(
   dialler.isDirect = connection.isOwnSession;
   guards.role = server.role;
   const tables = await surveyTables(connection, schema, server, historyMs);
+  warnIfSealed(tables?.seal, schema, clock);
   if (tables?.hasSubscriptions !== false) await checkSubscriptions(connection, schema, clock);
   if (tables === null) await ensureSchema(connection, schema, connecting);
   if (tables?.hasInboxRows !== false) await checkInboxIds(connection, schema, clock, false);

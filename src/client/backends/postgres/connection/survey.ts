@@ -11,6 +11,7 @@ import { COUNT_STANDBYS } from "./durability.ts";
 import { sqlStateOf } from "./errors.ts";
 import type { Connection } from "./pg.ts";
 import { probe } from "./probe.ts";
+import { sealColumn } from "./seal.ts";
 
 /** Active clients keep the log shorter than this multiple of `historyMs`. */
 const OVERDUE_HISTORY = 1.1;
@@ -32,6 +33,7 @@ export interface TableSurvey {
   readonly isCompactionOverdue: boolean;
   /** Counted only if the server has synchronous ones. */
   readonly standbys: number;
+  readonly seal: string | null;
 }
 
 /** Also sets the session up, unless a pooler shares it. */
@@ -75,7 +77,7 @@ export async function surveyTables(
       (SELECT revision = 0 OR 1000 * extract(epoch FROM now() - written) > '${OVERDUE_HISTORY * historyMs}'::float8
         AND revision + ${MIN_REVISIONS_KEPT} < (SELECT revision FROM ${s}.log ORDER BY revision DESC LIMIT 1)
         FROM ${s}.log ORDER BY revision LIMIT 1),
-      (${standbyNames === "" ? "0" : COUNT_STANDBYS})
+      (${standbyNames === "" ? "0" : COUNT_STANDBYS}), ${sealColumn(schema)}
     WHERE (SELECT bool_and(${SCHEMA_VERSION} BETWEEN oldest_client AND version) FROM ${s}.meta)
       AND NOT EXISTS (${findCopiedRows(schema)})`,
   );
@@ -85,12 +87,13 @@ export async function surveyTables(
     throw error;
   });
   if (row === undefined) return null;
-  const [subscriptions, inbox, pending, overdue, standbys] = row;
+  const [subscriptions, inbox, pending, overdue, standbys, seal = null] = row;
   return {
     hasSubscriptions: subscriptions === "t",
     hasInboxRows: inbox === "t",
     isIndexPending: pending === "t",
     isCompactionOverdue: overdue === "t",
     standbys: Number(standbys),
+    seal,
   };
 }

@@ -7,6 +7,7 @@ import { type EndSignal, OperationContext } from "../../../context/operation-con
 import { isTransient } from "../../../drivers/policy/failure-policy.ts";
 import type { Database, Statement } from "../connection/database.ts";
 import { isSealed } from "../connection/errors.ts";
+import { sealColumn, warnIfSealed } from "../connection/seal.ts";
 import type { Activity } from "./activity.ts";
 import type { Guards } from "./guards.ts";
 import type { Poller, PollResult } from "./poller.ts";
@@ -116,7 +117,10 @@ export class Maintenance {
       "compaction",
       COMPACTION_CHECK_MS,
       async (ctx) => {
-        const { body } = await this.#store.database.call(COMPACT, [Math.ceil(this.#historyMs)], ctx);
+        const { database, clock } = this.#store;
+        const text = `SELECT ${database.schema.id}.${COMPACT.name}($1, $2), ${sealColumn(database.schema)}`;
+        const { body, rows } = await database.call({ ...COMPACT, text }, [Math.ceil(this.#historyMs)], ctx);
+        warnIfSealed(rows[0]?.[1], database.schema, clock);
         return body.number() === 1 ? 0 : COMPACTION_CHECK_MS;
       },
       compactsNow ? 0 : COMPACTION_CHECK_MS,
