@@ -81,7 +81,7 @@ describe("rotation on Redis", { skip: missing(REDIS), concurrency: true, timeout
     const client = new Cluster(cluster.nodes.map(at), { redisOptions: { ...LOGIN }, lazyConnect: true });
     await setPassword(cluster.nodes, OLD);
     await using q = await connect(client, SETTINGS);
-    const locks = await Promise.all([..."abcdef"].map((name) => q.lock(name).acquire(CALL)));
+    const locks = await Promise.all("abcdef".split("").map((name) => q.lock(name).acquire(CALL)));
     const waiter = q.lock("a").run(() => undefined, CALL);
     const onAll = async (...command: string[]) =>
       (await Promise.all(cluster.nodes.map((node) => node.cli(...command)))).join("");

@@ -20,9 +20,9 @@ export const until = (check: () => unknown) => eventually(String(check), check, 
 
 export interface Rotation {
   /** Makes the server reject what the client has. */
-  revoke(): unknown;
+  readonly revoke: () => unknown;
   /** Gives the client what the server accepts. */
-  supply(): unknown;
+  readonly supply: () => unknown;
 }
 
 /** Supplies the new secret only after calls have failed, while the client holds one lock, waits for it, and takes others. */
