@@ -67,7 +67,7 @@ for (const [name, wrap] of Object.entries(WRAPPERS)) {
       });
       await sleep(5_000);
       assert.deepEqual(handled, ["decoded", "decoded"]);
-      assert.equal((await Array.fromAsync(await source.deadLetters.list())).length, 1);
+      assert.equal((await Array.fromAsync(source.deadLetters.list())).length, 1);
     }
   });
 
@@ -92,7 +92,7 @@ test("promises of another realm or of a schema are handled, and a lazy thenable 
   assert.throws(() => json({ "~standard": { version: 1, vendor: "v", validate: reject } }).encode(1), /synchronous/);
   let calls = 0;
   // biome-ignore lint/suspicious/noThenProperty: the test needs a thenable
-  decodeBody({ encode: String, decode: () => ({ then: () => calls++ }) }, null);
+  decodeBody({ encode: String, decode: () => ({ then: () => calls++ }) }, null); // oxlint-disable-line unicorn/no-thenable
   await nextIteration();
   assert.equal(calls, 0);
 });

@@ -129,7 +129,7 @@ describe("Kafka", { skip: missing(KAFKA), concurrency: true }, () => {
     const received: unknown[] = [];
     await using _worker = group.process(async ({ value }) => received.push(await sleep(20, await value)));
     await becomes("the values", () => received, [1, 3]);
-    await becomes("the dead letters", async () => (await Array.fromAsync(await group.deadLetters.list())).length, 1);
+    await becomes("the dead letters", async () => (await Array.fromAsync(group.deadLetters.list())).length, 1);
   });
 
   test("the advice about a tombstone on an encrypted topic delivers it", async () => {
