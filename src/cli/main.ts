@@ -22,6 +22,7 @@ if (args[0]?.startsWith("-")) {
 // `prepareServerProcess` may replace the process, so it runs before the other imports, which would otherwise be loaded
 // twice.
 if (args.includes("serve")) await (await import("./serve/launch.ts")).prepareServerProcess();
+if (process.pid === 1) (await import("./pid-one.ts")).restoreDefaultSignals();
 const { run } = await import("./program.ts");
 const { processTerminal } = await import("./terminal.ts");
 const { hasRunUserCode } = await import("./user-module.ts");

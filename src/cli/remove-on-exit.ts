@@ -1,5 +1,6 @@
 /** Removes temporary files when the process exits, or is ended by a signal that the command does not handle. */
 import { rmSync } from "node:fs";
+import { exitCodeOfSignal } from "./failure.ts";
 
 /** The signals that trigger the cleanup. SIGHUP is omitted, because a listener for it would defeat `nohup`. */
 const SIGNALS = ["SIGINT", "SIGTERM"] as const;
@@ -23,6 +24,8 @@ function onSignal(signal: NodeJS.Signals): void {
   removeAll();
   stopListening();
   process.kill(process.pid, signal);
+  // PID 1 in a container ignores a signal that it does not handle.
+  process.exit(exitCodeOfSignal(signal));
 }
 
 function removeAll(): void {
