@@ -4,7 +4,9 @@ import { goBoolean } from "./go-values.ts";
 
 /** Marks a command line that was written for etcd. `bin/quorate` adds it when it is called as `etcd`. */
 export const AS_ETCD = "as-etcd";
-const SWITCHES: readonly string[] = [AS_ETCD, "report-to-parent", "supervised", "version", "help", "h"];
+/** Marks the default command of the container image. */
+export const IMAGE_DEFAULTS = "image-defaults";
+const SWITCHES: readonly string[] = [AS_ETCD, IMAGE_DEFAULTS, "report-to-parent", "supervised", "version", "help", "h"];
 
 export interface CommandLine {
   /** Names and values in order, including repeated and unknown flags. */
