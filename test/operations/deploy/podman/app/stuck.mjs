@@ -1,0 +1,5 @@
+import { execSync } from "node:child_process";
+
+export default function stuck() {
+  execSync("echo blocked; exec sleep 600", { stdio: "inherit" });
+}
