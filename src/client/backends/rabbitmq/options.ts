@@ -1,4 +1,4 @@
-import { badValue, MISPLACED, type Rule, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { addedLater, badValue, MISPLACED, type Rule, type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { timerDuration } from "../../../shared/arguments/times.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
@@ -81,7 +81,10 @@ export const EXCHANGE: Spec<RabbitMqExchangeOptions & { codec: unknown }> = {
   [STRICT]: true,
 };
 
-const PROPERTIES: Spec<RabbitMqPropertyOptions> = { contentType: shortString, correlationId: shortString };
+const PROPERTIES: Spec<RabbitMqPropertyOptions> = {
+  contentType: addedLater(shortString),
+  correlationId: addedLater(shortString),
+};
 
 export const SEND: Spec<RabbitMqSendOptions> = { ...BROKER_SEND, ...PROPERTIES };
 
@@ -101,7 +104,7 @@ export const RABBITMQ_OPTIONS: Spec<RabbitMqOptions> = {
   tls: GRPC.tls,
   username: orFunction(is.text),
   password: orFunction(is.secret(is.text, "a string")),
-  passwordRefreshMs: timerDuration,
+  passwordRefreshMs: addedLater(timerDuration),
   heartbeatMs: is.number(1_000, 65_535_000),
   requestTimeoutMs: timerDuration,
   maxMessageBytes: is.integer(1, 512 * 2 ** 20),
