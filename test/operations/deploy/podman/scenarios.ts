@@ -8,17 +8,19 @@ import { post, ROOT } from "../host.ts";
 
 assert.match(process.env["GROUP"] ?? "", /^quorate-containers-/, "run podman.soak.test.ts instead");
 
+type Responses = { kvs: [{ value: string }]; members: [{ clientURLs: string[] }] };
+
 const RESTRICTED = "--read-only --read-only-tmpfs=false --cap-drop=all --security-opt=no-new-privileges --memory=256m";
 const PUBLISH = "--publish=127.0.0.1:2379:2379";
 const CLIENT = ["--network=container:server", `--volume=${import.meta.dirname}/app:/app:ro`];
 const WAIT = { withinMs: 15_000, everyMs: 300 };
 
 const podman = async (...args) => (await output("podman", args)).trim();
-const call = (path, body = {}, port = 2379) => post<Record<string, any>>(`127.0.0.1:${port}`, path, body);
+const call = (path, body = {}, port = 2379) => post<Responses>(`127.0.0.1:${port}`, path, body);
 const put = (key, value, port = 2379) => call("kv/put", { key: btoa(key), value: btoa(value) }, port);
-const get = async (key, port = 2379) => atob((await call("kv/range", { key: btoa(key) }, port))["kvs"][0].value);
+const get = async (key, port = 2379) => atob((await call("kv/range", { key: btoa(key) }, port)).kvs[0].value);
 const ready = (port = 2379) => eventually(`port ${port} accepts writes`, () => put("ready", "yes", port), WAIT);
-const advertised = async () => (await call("cluster/member/list"))["members"][0].clientURLs;
+const advertised = async () => (await call("cluster/member/list")).members[0].clientURLs;
 const start = (name, ...args) => podman("run", "--detach", `--name=${name}`, ...RESTRICTED.split(" "), ...args);
 
 async function serve(...flags) {
