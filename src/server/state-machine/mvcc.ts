@@ -55,7 +55,8 @@ export interface MvccInitialState {
   /** All changes from `compactRevision` on, in order. */
   readonly changes: Iterable<KeyRecord>;
   readonly liveBytes: number;
-  readonly heapAdjustment: number;
+  /** Absent in a state that is only converted, and never served. */
+  readonly heapAdjustment?: number;
 }
 
 export class Mvcc {
