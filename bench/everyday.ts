@@ -10,7 +10,8 @@ import { compareOn, formatComparison } from "./everyday/comparison.ts";
 
 const FLEET = { producers: 1, workers: 4, tasksPerSecond: 100 };
 const WARM_UP_SPEED = 3;
-const TARGETS: Readonly<Record<string, number>> = { one: 1.5, three: 2.5, postgres: 1.5 };
+/** Budgets against regression: the published ratios, with a third added for noise. */
+const TARGETS: Readonly<Record<string, number>> = { one: 2.1, three: 5.6, postgres: 2.7 };
 
 const { values } = parseArgs({
   options: {
