@@ -9,13 +9,14 @@ import { takeChildCpuSeconds, totalCpuSeconds } from "./cpu.mjs";
 import { entryOf, longestFirst, runJob } from "./jobs.mjs";
 import { isFailure, outcomesOf } from "./outcomes.mjs";
 import { runInParallel } from "./parallel.mjs";
+import { RunProcesses } from "./processes.mjs";
 import { recordPasses } from "./results.mjs";
 import { shareProcesses } from "./sharing.mjs";
 import { skipReason } from "./unix-only.mjs";
 
 /** @typedef {import("./jobs.mjs").Job} Job */
 
-const SIGNALS = { SIGINT: 130, SIGTERM: 143 };
+const SIGNALS = { SIGHUP: 129, SIGINT: 130, SIGTERM: 143 };
 
 export class TestRun {
   #root;
@@ -23,6 +24,7 @@ export class TestRun {
   #commit;
   #records;
   #abort = new AbortController();
+  #processes = new RunProcesses();
   #started = performance.now();
   #totals = { tests: 0, suites: 0, passed: 0, failed: 0, cancelled: 0, skipped: 0, todo: 0 };
   #skipped = new Set();
@@ -52,14 +54,17 @@ export class TestRun {
     // Share a compile cache, because the tests start thousands of processes that would each compile the same sources.
     process.env.NODE_COMPILE_CACHE ??= join(root, "node_modules", ".cache", "compile");
     for (const [signal, code] of Object.entries(SIGNALS)) {
-      process.once(signal, () => {
+      const stop = () => {
         process.exitCode = code;
+        // A repeated signal must not end the runner before its processes.
+        void this.#processes.end().then(() => process.off(signal, stop));
         this.#abort.abort(new Error(`stopped by ${signal}`));
-      });
+      };
+      process.on(signal, stop);
     }
   }
 
-  /** Aborted by SIGINT or SIGTERM. */
+  /** Aborted by SIGHUP, SIGINT or SIGTERM. */
   get signal() {
     return this.#abort.signal;
   }
@@ -76,6 +81,7 @@ export class TestRun {
    */
   async run(jobs, { order = longestFirst, mayStart = () => true, isRequired = () => false, deadline } = {}) {
     const signal = AbortSignal.any([this.signal, deadline ?? this.signal]);
+    deadline?.addEventListener("abort", () => void this.#processes.end());
     const remaining = jobs.filter(({ id }) => !this.#log.hasPassed(id));
     if (remaining.length < jobs.length) {
       this.print(`\nresuming: ${jobs.length - remaining.length} of ${jobs.length} files have already passed\n`);
@@ -96,6 +102,7 @@ export class TestRun {
         return hasFailed || !deadline?.aborted ? () => this.#report(job, events, isRequired) : undefined;
       });
     });
+    if (signal.aborted) await this.#processes.end();
     const left = remaining.filter(({ id }) => !this.#log.hasPassed(id) && !this.#failed.has(id));
     for (const { id } of left.filter(isRequired)) this.#failed.set(id, ["it did not run"]);
     return left;
