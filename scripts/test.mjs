@@ -1,5 +1,5 @@
 // The test runner's command line. It continues after a failure and prints totals at the end. See --help and
-// CONTRIBUTING.md.
+// scripts/tests/README.md.
 import { dirname, join, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";

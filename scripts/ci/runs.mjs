@@ -1,4 +1,4 @@
-// Assigns every job to one of three runs: the gate, the searches, or the rest. CONTRIBUTING.md describes them.
+// Assigns every job to one of three runs: the gate, the searches, or the rest. scripts/tests/README.md describes them.
 import { marked, matches, suiteOf } from "../tests/suites.mjs";
 import { OUTSIDE_GATE } from "./outside-gate.mjs";
 

@@ -1,5 +1,5 @@
 // Runs the released version of each test that has since been edited or deleted, against the working tree.
-// CONTRIBUTING.md describes the rules.
+// test/release/README.md describes the rules.
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { inspect } from "node:util";

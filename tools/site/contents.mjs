@@ -174,6 +174,8 @@ export const CONTENTS = [
       "CONTRIBUTING.md",
       "SECURITY.md",
       "test/README.md",
+      "scripts/tests/README.md",
+      "test/release/README.md",
       "src/server/consensus/scenarios/README.md",
       "test/mutation/README.md",
       "test/platforms/README.md",

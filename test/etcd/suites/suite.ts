@@ -1,4 +1,4 @@
-/** Registers etcd's own tests with node:test. CONTRIBUTING.md describes the settings. */
+/** Registers etcd's own tests with node:test. scripts/tests/README.md describes the settings. */
 import assert from "node:assert/strict";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
