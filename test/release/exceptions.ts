@@ -24,6 +24,15 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    unpromised:
+      "The tests use files of the release's own checkout: its reference lacks a new warning, and a bug that is planted " +
+      "in its sources does not reach the current code. Both pass unchanged in the working tree.",
+    tests: {
+      "8c514f1:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
+      "8c514f1:test/replica/simulation/listing.test.ts": ["a link that trusts the listing does not"],
+    },
+  },
+  {
     conflict:
       "0.6 limited calls after one slow response, and every burst to a lock backend, which failed calls that 0.5 " +
       "completed. The limit now needs evidence of a queue. The current tests give it that, and assert the same.",
