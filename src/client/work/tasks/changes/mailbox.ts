@@ -292,12 +292,11 @@ function messageOps(
   totals: Totals,
 ): RequestOp[] {
   const [root, number] = [keys.steps(taskId), totals.messages - 1];
-  const sentAt = store.clock.wallClock();
   return [
-    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt, value })),
+    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
     putOp(root + PATHS.messageId(id), String(number)),
     putOp(root + PATHS.totals, encodeJson(totals)),
-    putOp(keys.messageNotice(taskId, name), String(sentAt)),
+    putOp(keys.messageNotice(taskId, name), ""),
   ];
 }
 

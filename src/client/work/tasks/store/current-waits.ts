@@ -28,7 +28,7 @@ export function awaitedNotices(keys: TaskKeys, id: string, waits: readonly TaskW
   return waits.length === 0 ? notices : [...notices, keys.resumeNotice(id)];
 }
 
-export type StoredNotice = Pick<KeyValue, "key" | "createRevision" | "version" | "value">;
+export type StoredNotice = Pick<KeyValue, "key" | "createRevision">;
 
 /** Returns the earliest notice that resumes a suspended task. Any does if its record may not list all its waits. */
 export function wakingNotice(
@@ -47,13 +47,11 @@ export function wakingNotice(
 export async function arrivalTime(
   { store, keys }: TaskTypeContext,
   id: string,
-  { key, createRevision, version, value }: StoredNotice,
+  { key, createRevision }: StoredNotice,
   ctx: OperationContext,
 ): Promise<number> {
   const [kind, name] = key.startsWith(keys.notices(id)) ? key.slice(keys.notices(id).length).split("/") : [];
   if (name === undefined) return store.clock.wallClock();
-  // A sender of 0.6 leaves the notice empty, and a further message overwrites it.
-  if (kind === "m" && version === 1 && Number(value) > 0) return Number(value);
   const first = { minCreateRevision: createRevision, limit: 1, maxCount: 0 };
   const read =
     kind === "m"

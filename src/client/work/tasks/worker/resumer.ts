@@ -62,7 +62,7 @@ export class Resumer implements Service {
     this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
   }
 
-  onEvent(signal: Signal, { key, createRevision, modRevision, version, value }: KeyValue, exists: boolean): void {
+  onEvent(signal: Signal, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
     if (signal.type !== "notice" && signal.type !== "cancellation") return;
     const { id } = signal;
     const { keys } = this.#typeContext;
@@ -78,7 +78,7 @@ export class Resumer implements Service {
       return;
     }
     const graceMs = writerGraceMs ?? (key === keys.cancellation(id) ? CANCELLATION_GRACE_MS : 0);
-    const notice: Notice = { key, createRevision, modRevision, version, value, graceMs, timer: null };
+    const notice: Notice = { key, createRevision, modRevision, graceMs, timer: null };
     this.#notices.set(id, notices.set(key, notice));
     this.#schedule(id, notice);
   }
