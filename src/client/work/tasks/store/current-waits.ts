@@ -1,6 +1,6 @@
 /** Tells a suspended task from one whose wait has ended. The record lists the waits until a worker changes it. */
 
-import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { ReadOptions } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, readKeys } from "../../../kv/multi-read.ts";
@@ -52,12 +52,13 @@ export async function arrivalTime(
 ): Promise<number> {
   const [kind, name] = key.startsWith(keys.notices(id)) ? key.slice(keys.notices(id).length).split("/") : [];
   if (name === undefined) return store.clock.wallClock();
-  const first = { minCreateRevision: createRevision, limit: 1, maxCount: 0 };
-  const read =
-    kind === "m"
-      ? getPrefixOp(`${keys.steps(id)}${PATHS.allMessages}${name}/`, first)
-      : keys.steps(id) + PATHS.outcome(textOfPart(name));
-  const [kv] = (await readKeys(store, [read], ctx)).values();
+  const firstMessage = (minCreateRevision: number): RequestOp =>
+    getPrefixOp(`${keys.steps(id)}${PATHS.allMessages}${name}/`, { minCreateRevision, limit: 1, maxCount: 0 });
+  // The first message is nearly always the one. On PostgreSQL, only reads without a filter can share a statement.
+  const read = kind === "m" ? firstMessage(0) : keys.steps(id) + PATHS.outcome(textOfPart(name));
+  let [kv] = (await readKeys(store, [read], ctx)).values();
+  if (kind === "m" && kv !== undefined && kv.createRevision < createRevision)
+    [kv] = (await readKeys(store, [firstMessage(createRevision)], ctx)).values();
   try {
     const item = kv && decodeItem<Message | ChildOutcome>(kv.key, kv.value);
     if (item !== undefined) return "at" in item ? item.at : item.sentAt;
