@@ -123,7 +123,7 @@ export const OPTIMIZATIONS: readonly Optimization[] = [
   {
     name: "shared-reads",
     workload: { type: "fleet", workers: 4, cost: "reads", perKey: { concurrency: 1 }, isBurst: true },
-    off: [limitsPatch("shared-reads.ts", "this.#maxMessages = maxMessages;", "this.#maxMessages = 0;")],
+    off: [limitsPatch("limit-reads.ts", "this.#maxMessages = maxMessages;", "this.#maxMessages = 0;")],
   },
 ];
 

@@ -7,7 +7,7 @@ import { wholeJson } from "./json.ts";
 import type { TaskApiSubmitOptions } from "./options.ts";
 import { type Call, jsonReply, type Reply, type Route, responseSchema } from "./route.ts";
 import { integer, object, type Shape, text } from "./shapes.ts";
-import { readsOf } from "./shared-reads.ts";
+import { readsOf } from "./task-reads.ts";
 
 export type Submission = TaskApiSubmitOptions & { readonly input?: unknown };
 

@@ -12,7 +12,7 @@ import { type Layout, visiblePartition } from "../store/layout.ts";
 import type { PauseState } from "../store/pause.ts";
 import type { Claimed, Claimer } from "./claimer.ts";
 import { TicketRanking } from "./ticket-ranking.ts";
-import type { Ticket, Tickets } from "./tickets.ts";
+import type { AdmissionTicket, Tickets } from "./tickets.ts";
 import { type ScanSource, Unticketed } from "./unticketed.ts";
 import type { UrgentMessages } from "./urgent-messages.ts";
 
@@ -86,14 +86,14 @@ export class FairClaims {
   }
 
   /** Whether the message's owner has left it for a grace period. An admitter that is off duty does not wait that long. */
-  #wasLeft({ partition, kv }: Ticket): boolean {
+  #wasLeft({ partition, kv }: AdmissionTicket): boolean {
     const { partitions, batcher } = this.#parts;
     const isHelper =
       this.#tickets.sampledAt !== undefined || partitions.roster.isOnDuty(batcher.session.store.clock.now());
     return isHelper && partitions.wasLeft(visiblePartition(partition), kv.createRevision);
   }
 
-  async #deleteTicket(ticket: Ticket): Promise<void> {
+  async #deleteTicket(ticket: AdmissionTicket): Promise<void> {
     const { ticketKey, kv } = ticket;
     const compare = [comparison(ticketKey, { modRevision: kv.createRevision })];
     await this.#parts.batcher.add({

@@ -9,7 +9,7 @@ import type { Clock, Scheduled } from "../../../../environment.ts";
 import { TICKET_OWNER_MS } from "../fleet/delays.ts";
 import type { Partitions } from "../fleet/partitions.ts";
 import { visiblePartition } from "../store/layout.ts";
-import { MAX_RANKED_TICKETS, type Ticket, type Tickets } from "./tickets.ts";
+import { type AdmissionTicket, MAX_RANKED_TICKETS, type Tickets } from "./tickets.ts";
 
 /** How long a consumer acts as a partition's owner after replacing it, unless it loses a claim there. */
 const TAKEOVER_MS = 2_000;
@@ -18,7 +18,7 @@ export class TicketRanking {
   readonly #tickets: Tickets;
   readonly #partitions: Partitions;
   readonly #clock: Clock;
-  readonly #dueAt = new WeakMap<Ticket, number>();
+  readonly #dueAt = new WeakMap<AdmissionTicket, number>();
   /** When each takeover ends, by partition. */
   readonly #takeovers = new Map<number, number>();
   /** A consumer that had no capacity left briefly ignores the ranks, because the others are probably busy too. */
@@ -49,7 +49,7 @@ export class TicketRanking {
   }
 
   /** Like `Tickets.next`, without the tickets that are still left to other consumers. */
-  next(want: number, skip: number): readonly Ticket[] {
+  next(want: number, skip: number): readonly AdmissionTicket[] {
     const tickets = this.#tickets;
     if (this.#isUnranked) return tickets.next(want, skip);
     const round = tickets.next(MAX_RANKED_TICKETS, 0);
@@ -59,7 +59,7 @@ export class TicketRanking {
     return this.#shortestWaitMs() <= 0 ? tickets.next(want, skip) : [];
   }
 
-  recordClaims(tried: readonly Ticket[], hasWonAll: boolean, isFull: boolean): void {
+  recordClaims(tried: readonly AdmissionTicket[], hasWonAll: boolean, isFull: boolean): void {
     const now = this.#clock.now();
     this.#wasFull = isFull || this.#tickets.size > MAX_RANKED_TICKETS;
     for (const ticket of tried) {
@@ -77,7 +77,7 @@ export class TicketRanking {
     return this.#isUnranked ? 0 : Math.min(...Array.from(this.#tickets.all(), (ticket) => this.#waitMs(ticket)));
   }
 
-  #waitMs(ticket: Ticket): number {
+  #waitMs(ticket: AdmissionTicket): number {
     const [partition, now] = [visiblePartition(ticket.partition), this.#clock.now()];
     const { sampledAt } = this.#tickets;
     if (sampledAt !== undefined && ticket.isListed === true) return 0;

@@ -16,7 +16,7 @@ const LOW_WATER_MARK = 64;
 /** More tickets than this are a backlog; see `ticket-ranking.ts`. */
 export const MAX_RANKED_TICKETS = 32;
 
-export interface Ticket extends MessageCandidate {
+export interface AdmissionTicket extends MessageCandidate {
   readonly ticketKey: ByteString;
   readonly limitKey: ByteString;
   readonly priority: number;
@@ -32,9 +32,9 @@ export class Tickets {
   /** When the tickets were last read, or undefined while they are watched; see `../../tasks/limits/reserve.ts`. */
   sampledAt: number | undefined;
   readonly #layout: Layout;
-  readonly #byMessageId = new Map<ByteString, Ticket>();
+  readonly #byMessageId = new Map<ByteString, AdmissionTicket>();
   /** By priority: the keys in the order in which they are served, each with its tickets. */
-  #rounds = Array.from({ length: LOWEST_PRIORITY + 1 }, () => new Map<ByteString, Set<Ticket>>());
+  #rounds = Array.from({ length: LOWEST_PRIORITY + 1 }, () => new Map<ByteString, Set<AdmissionTicket>>());
   /** By priority: the number of tickets in each partition. */
   readonly #partitionCounts = this.#rounds.map(() => new Map<number, number>());
   readonly #used = this.#rounds.map(() => 0);
@@ -91,7 +91,7 @@ export class Tickets {
     if (round === undefined || messageId !== messageIdOf(ticketKey)) return;
     const kv = { key: this.#layout.message(partition, priority, messageId), createRevision: revision };
     const order = `${priority}/${messageId}`;
-    const ticket: Ticket = {
+    const ticket: AdmissionTicket = {
       type: "message",
       partition,
       kv,
@@ -102,7 +102,7 @@ export class Tickets {
       priority,
     };
     this.#byMessageId.set(messageId, ticket);
-    round.set(limitKey, (round.get(limitKey) ?? new Set<Ticket>()).add(ticket));
+    round.set(limitKey, (round.get(limitKey) ?? new Set<AdmissionTicket>()).add(ticket));
     this.#partitionCounts[priority]?.set(partition, this.countIn(partition, priority) + 1);
     this.#needsSort ||= revision < this.#lastRevision;
     this.#lastRevision = revision;
@@ -113,8 +113,8 @@ export class Tickets {
     const ticket = this.#byMessageId.get(messageIdOf(ticketKey));
     if (ticket === undefined) return;
     const { limitKey, priority, partition } = ticket;
-    const round = this.#rounds[priority] as Map<ByteString, Set<Ticket>>;
-    const remaining = round.get(limitKey) as Set<Ticket>;
+    const round = this.#rounds[priority] as Map<ByteString, Set<AdmissionTicket>>;
+    const remaining = round.get(limitKey) as Set<AdmissionTicket>;
     this.#byMessageId.delete(messageIdOf(ticketKey));
     this.#partitionCounts[priority]?.set(partition, this.countIn(partition, priority) - 1);
     this.#used[priority] = this.usedAt(priority) + 1;
@@ -131,11 +131,11 @@ export class Tickets {
   /** Like `covers`, for a message that a scan would otherwise claim. */
   coversListed(message: MessageCandidate): boolean {
     if (!this.covers(message)) return false;
-    (this.#byMessageId.get(messageIdOf(message.kv.key)) as Ticket).isListed = true;
+    (this.#byMessageId.get(messageIdOf(message.kv.key)) as AdmissionTicket).isListed = true;
     return true;
   }
 
-  all(): Iterable<Ticket> {
+  all(): Iterable<AdmissionTicket> {
     return this.#byMessageId.values();
   }
 
@@ -144,13 +144,13 @@ export class Tickets {
   }
 
   /** Returns the next `want` tickets of the most urgent priority. Leaves up to `skip` to other consumers, if there are enough. */
-  next(want: number, skip: number): readonly Ticket[] {
+  next(want: number, skip: number): readonly AdmissionTicket[] {
     if (this.#needsSort) this.#sort();
-    const pending: Iterator<Ticket, undefined>[] = [];
+    const pending: Iterator<AdmissionTicket, undefined>[] = [];
     for (const tickets of this.#rounds[this.priority]?.values() ?? []) {
       if (pending.push(tickets.values()) >= want + skip) break;
     }
-    const next: Ticket[] = [];
+    const next: AdmissionTicket[] = [];
     for (const tickets of pending) {
       if (next.length === want + skip) break;
       const { value } = tickets.next();
@@ -163,7 +163,7 @@ export class Tickets {
 
   /** A new worker reads the tickets by name. In that order, workers that often restart would never reach the last keys. */
   #sort(): void {
-    const admittedAt = ([first]: Set<Ticket>): number => first?.kv.createRevision ?? 0;
+    const admittedAt = ([first]: Set<AdmissionTicket>): number => first?.kv.createRevision ?? 0;
     this.#rounds = this.#rounds.map(
       (round) => new Map([...round].sort(([, a], [, b]) => admittedAt(a) - admittedAt(b))),
     );

@@ -51,9 +51,9 @@ import type { Section, Service } from "../store/service.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { AdmissionScheduler, type Backlog, type CheckResult, type WorkerStatus } from "./admission-scheduler.ts";
+import { LimitReads } from "./limit-reads.ts";
 import type { LimitsSnapshot, OverrideView } from "./override-view.ts";
 import { commitCounted, countOf, isReservedIn, type RateWindow } from "./rate-window.ts";
-import { SharedReads } from "./shared-reads.ts";
 import { MAX_SLOTS_READ, maxSlots, type UsageView } from "./usage-view.ts";
 
 const ADMIT_BATCH_SIZE = 12;
@@ -91,7 +91,7 @@ export class KeyLimiter implements Service {
   readonly #overrides: OverrideView;
   readonly #scheduler: AdmissionScheduler;
   readonly #usage: UsageView;
-  readonly #reads: SharedReads;
+  readonly #reads: LimitReads;
   /** The lowest priority of any slot so far. A task with this priority or a lower one has nothing to preempt. */
   #lowestPriority = 0;
   #tickets: Tickets | undefined;
@@ -100,7 +100,7 @@ export class KeyLimiter implements Service {
     this.#typeContext = typeContext;
     this.#overrides = overrides;
     this.#usage = usage;
-    this.#reads = new SharedReads(typeContext.store, ADMIT_BATCH_SIZE);
+    this.#reads = new LimitReads(typeContext.store, ADMIT_BATCH_SIZE);
     this.#scheduler = new AdmissionScheduler(typeContext, worker, {
       hasTickets: (limitKey) => this.#tickets?.has(limitKey) === true,
       expected: (limitKey, backlog) => this.#expected(limitKey, backlog),

@@ -23,12 +23,12 @@ import { isCipherError } from "../store/task-cipher.ts";
 import { Attempt, Continuation, type Handler } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { decryptionErrorOf } from "./decryption-check.ts";
-import type { Refusals } from "./refusals.ts";
 import type { Resumer } from "./resumer.ts";
 import { type Outcome, settlementOf } from "./settlement.ts";
 import { IdleHandlers, recordReturn } from "./stalls.ts";
 import { StartTimes } from "./start-times.ts";
 import type { TaskSettler } from "./task-settler.ts";
+import type { UnavailableRuns } from "./unavailable-runs.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /**
@@ -51,7 +51,7 @@ interface Collaborators {
   readonly prefetch: AdaptivePrefetch | null;
   readonly resumer: Resumer;
   readonly starts: StartLimiter;
-  readonly refusals: Refusals;
+  readonly unavailable: UnavailableRuns;
 }
 
 export class TaskRunner {
@@ -59,7 +59,7 @@ export class TaskRunner {
   readonly #settler: TaskSettler;
   readonly #prefetch: AdaptivePrefetch | null;
   readonly #starts: StartLimiter;
-  readonly #refusals: Refusals;
+  readonly #unavailable: UnavailableRuns;
   readonly #resumer: Resumer;
   readonly asyncScope: ScopeUser;
   readonly #startTimes: StartTimes;
@@ -73,7 +73,7 @@ export class TaskRunner {
   readonly #releasing = new Set<string>();
   #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
 
-  constructor(parts: TaskWorkerParts, { settler, prefetch, resumer, starts, refusals }: Collaborators) {
+  constructor(parts: TaskWorkerParts, { settler, prefetch, resumer, starts, unavailable }: Collaborators) {
     this.#resumer = resumer;
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
@@ -82,7 +82,7 @@ export class TaskRunner {
     this.#settler = settler;
     this.#prefetch = prefetch;
     this.#starts = starts;
-    this.#refusals = refusals;
+    this.#unavailable = unavailable;
   }
 
   /** The running attempts, by task ID. */
@@ -138,7 +138,7 @@ export class TaskRunner {
     const { delivery } = task;
     const { id, queueMs } = delivery.value;
     let attempt: Attempt<unknown> | null = null;
-    const { outage } = this.#refusals;
+    const { outage } = this.#unavailable;
     const run = outage.begin(delivery.messageId);
     try {
       // Each step before the handler returns a promise only if it takes a request, which is rare.
@@ -178,7 +178,7 @@ export class TaskRunner {
       const closing = attempt.closeSteps(outcome.type === "throw");
       if (closing !== undefined) await closing;
       const settlement = settlementOf(task, attempt, outcome);
-      this.#refusals.onRunEnded(settlement, run);
+      this.#unavailable.onRunEnded(settlement, run);
       // The batch must find the task split when it is handled.
       if (settlement.action !== "split") onHandled();
       if (outcome.type === "suspend") {
@@ -238,7 +238,7 @@ export class TaskRunner {
       checkpoint,
       dependencies: this.#dependencies,
       isOutOfTime: task.onShutdown === "finish" ? () => false : this.#isOutOfTime,
-      onRefusal: (refusal) => this.#refusals.refuse(task, run, refusal).delayMs ?? 0,
+      onRefusal: (refusal) => this.#unavailable.refuse(task, run, refusal).delayMs ?? 0,
     });
     if (task.slot !== undefined) task.slot.user = attempt;
     this.asyncScope.retain();
@@ -312,7 +312,7 @@ export class TaskRunner {
       this.#parts.overrides.limitsOf(delivery.value.key).concurrency === 1 &&
       !this.#starts.exceedsConcurrency(delivery);
     if (retryDueAt === undefined || !hasOnlySlot) return await task.release({ type: "defer" });
-    await this.#refusals.refundToType(task, null);
+    await this.#unavailable.refundToType(task, null);
     const overdueMs = this.#parts.typeContext.store.clock.wallClock() - retryDueAt;
     const delayMs = Math.min(MAX_RETRY_RECHECK_MS, Math.max(RATE_RECHECK_MS, Math.round(overdueMs / 10)));
     await task.release({ type: "snooze", delayMs, keepsSlot: true });

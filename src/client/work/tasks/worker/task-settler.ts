@@ -27,9 +27,9 @@ import type { Attempt, Postponement } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { archiveCheckpoint, refusalToRead, shouldWait, warnPlainTaskFails } from "./decryption-check.ts";
 import type { FinishOptions } from "./finish.ts";
-import type { Refusals } from "./refusals.ts";
 import { type Outcome, type Settlement, settlementOf } from "./settlement.ts";
 import { warnEmptyHandOver } from "./stalls.ts";
+import type { UnavailableRuns } from "./unavailable-runs.ts";
 import { failUnreadable } from "./unreadable.ts";
 import type { WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
@@ -44,10 +44,10 @@ export class TaskSettler {
   readonly counts = { done: 0, failed: 0, cancelled: 0, retried: 0 };
   readonly #parts: TaskWorkerParts;
   readonly #events: WorkerEvents;
-  readonly #refusals: Refusals;
+  readonly #unavailable: UnavailableRuns;
 
-  constructor(parts: TaskWorkerParts, events: WorkerEvents, refusals: Refusals) {
-    this.#refusals = refusals;
+  constructor(parts: TaskWorkerParts, events: WorkerEvents, unavailable: UnavailableRuns) {
+    this.#unavailable = unavailable;
     this.#parts = parts;
     this.#events = events;
   }
@@ -72,7 +72,7 @@ export class TaskSettler {
     const thrown = outcome.type === "throw" ? outcome.thrown : undefined;
     const { refused } = task;
     if (refused !== null && (action === "snooze" || action === "postpone"))
-      return this.#yield(attempt, () => this.#refusals.giveBack(task, refused, attempt));
+      return this.#yield(attempt, () => this.#unavailable.giveBack(task, refused, attempt));
     switch (action) {
       case "complete":
         assert(outcome.type === "return", "a task completes without a result");
@@ -105,7 +105,7 @@ export class TaskSettler {
           .then(() =>
             refused === null
               ? task.suspend(outcome.suspension)
-              : this.#refusals.suspend(task, refused, attempt, outcome.suspension),
+              : this.#unavailable.suspend(task, refused, attempt, outcome.suspension),
           );
       case "continue":
         assert(outcome.type === "continue", "a task continues without an input");
@@ -159,7 +159,7 @@ export class TaskSettler {
   async refuse(task: ClaimedTask, run: Run, error: QuorateError, checkpoint: ByteString | null): Promise<void> {
     if (await shouldWait(this.#parts.typeContext, task, error, checkpoint)) {
       const refusal = refusalToRead(this.#parts.typeContext, task.delivery.value.id, error);
-      await this.#refusals.giveBack(task, this.#refusals.refuse(task, run, refusal), null);
+      await this.#unavailable.giveBack(task, this.#unavailable.refuse(task, run, refusal), null);
       return await this.applyCancellation(task.delivery.value.id);
     }
     if (error.code === "NOT_ENCRYPTED") warnPlainTaskFails(this.#parts.typeContext, task.delivery.value.id);

@@ -30,13 +30,13 @@ import { ActivityRecorder } from "./activity-recorder.ts";
 import type { Handler } from "./attempt.ts";
 import { ClaimedTask } from "./claimed-task.ts";
 import { HandlerLoops } from "./handler-loops.ts";
-import { Refusals } from "./refusals.ts";
 import { Resumer } from "./resumer.ts";
 import { RunSlots } from "./run-slots.ts";
 import { runServices } from "./services.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
+import { UnavailableRuns } from "./unavailable-runs.ts";
 import { type EventName, type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
@@ -153,9 +153,9 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#batchSettings = typeof handler === "function" ? null : handler.settings;
     const { typeContext, perKey, overrides, usage } = parts;
     const starts = new StartLimiter(typeContext, perKey, overrides, usage, () => parts.consumer.closing);
-    const refusals = new Refusals(parts, starts, handler);
-    this.#outage = refusals.outage;
-    this.#settler = new TaskSettler(parts, this.#events, refusals);
+    const unavailable = new UnavailableRuns(parts, starts, handler);
+    this.#outage = unavailable.outage;
+    this.#settler = new TaskSettler(parts, this.#events, unavailable);
     this.#resumer = new Resumer(parts.typeContext, parts.consumer.fleetView());
     const limit = parts.perType?.concurrency ?? parts.perType?.rate;
     // A new key's task would wait behind all prefetched ones, and they would count toward the type's limits.
@@ -165,7 +165,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       prefetch: prefetches ? prefetch : null,
       resumer: this.#resumer,
       starts,
-      refusals,
+      unavailable,
     });
     parts.consumer.onClientClose((event, reason) => this.#runner.interrupt(event, reason));
     parts.consumer.onUnreadable((delivery, reason) => this.#settler.failUnreadable(delivery, reason));

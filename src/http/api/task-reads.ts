@@ -4,15 +4,15 @@ import type { Call, Reply } from "./route.ts";
 
 const PIECE_BYTES = 64 << 10;
 
-const readsByApi = new WeakMap<Call["settings"], SharedReads>();
+const readsByApi = new WeakMap<Call["settings"], TaskReads>();
 
-export function readsOf({ settings }: Call): SharedReads {
-  const reads = readsByApi.get(settings) ?? new SharedReads();
+export function readsOf({ settings }: Call): TaskReads {
+  const reads = readsByApi.get(settings) ?? new TaskReads();
   readsByApi.set(settings, reads);
   return reads;
 }
 
-export class SharedReads {
+export class TaskReads {
   readonly #loads = new SharedLoads<unknown>();
   readonly #running = new Map<string, Promise<unknown>>();
   /** The last large body of each task, for as long as a response is sending it. */

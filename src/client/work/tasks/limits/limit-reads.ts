@@ -9,7 +9,7 @@ interface Batch {
   messages: number;
 }
 
-export class SharedReads {
+export class LimitReads {
   readonly #store: Store;
   readonly #maxMessages: number;
   #open: Batch | null = null;

@@ -11,7 +11,7 @@ import { OutageReport } from "./outage-report.ts";
 import type { Settlement } from "./settlement.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
-export class Refusals {
+export class UnavailableRuns {
   readonly outage: Outage;
   readonly #parts: TaskWorkerParts;
   readonly #starts: StartLimiter;
