@@ -44,7 +44,7 @@ export async function openShop(t) {
   // A worker that lost its session on a loaded machine would repeat a request.
   const flags = ["--ttl", "5s", "--concurrency", "16", "--endpoints", endpoints];
   const startWorker = () =>
-    new RunningCommand(["worker", join(root, "examples/order/handlers.ts"), "--defaults", "0.6", ...flags]);
+    new RunningCommand(["worker", join(root, "examples/order/handlers.ts"), "--defaults", "0.7", ...flags]);
   let worker = startWorker();
   t.after(async () => {
     worker.signal("SIGKILL");
