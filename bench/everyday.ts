@@ -10,7 +10,7 @@ import { compareOn, formatComparison } from "./everyday/comparison.ts";
 
 const FLEET = { producers: 1, workers: 4, tasksPerSecond: 100 };
 const WARM_UP_SPEED = 3;
-/** Budgets against regression: the published ratios, with a third added for noise. */
+/** Budgets against regression, with a margin for noise. */
 const TARGETS: Readonly<Record<string, number>> = { one: 2.1, three: 5.6, postgres: 2.7 };
 
 const { values } = parseArgs({
