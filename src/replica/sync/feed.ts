@@ -90,13 +90,17 @@ export class Feed {
   async #awaitWatch(): Promise<void> {
     const source = this.source;
     const known = source.tokens.last;
-    const { value, revision } = await source.request((call) => source.site.token(call));
-    const isReplaced = revision === known.revision && value !== known.value;
-    if (isReplaced || revision < known.revision) throw this.#historyChanged();
+    const { token, revision } = await source.tokens.track(async () => {
+      const read = await source.request((call) => source.site.token(call));
+      return { token: read.value, revision: read.revision };
+    });
+    if (revision < known.revision) throw this.#historyChanged();
     while (source.tokens.last.revision < revision || this.#deletedAt > 0) {
       // The source is to blame for a wait only while the feed is reading its watch.
       await (this.#isFull ? this.#nextChange() : source.request(() => this.#nextChange()));
     }
+    // Late events from before a restore can reach the same revision with other tokens.
+    if (source.tokens.unconfirmed.has(token)) throw this.#historyChanged();
   }
 
   /** A transaction that deletes is read to its end. */
