@@ -7,7 +7,7 @@
  * - `DATABASE_SETTINGS`: a server setting prevents the operation. The message names the setting.
  * - `UNAVAILABLE`, `UNAUTHENTICATED`, `PERMISSION_DENIED`: the database is unreachable or denies access.
  * - `TIMEOUT`, `ABORTED`: a call timed out or was cancelled (`client/connection/remote/in-flight-calls.ts`).
- * - `OUTCOME_UNKNOWN`: the response to a one-phase commit was lost.
+ * - `OUTCOME_UNKNOWN`: the response to a one-phase commit was lost, or no synchronous standby confirmed it.
  * - `CLOSED`: the branch has ended, or the participant is closed.
  * - `INVALID_ARGUMENT`: the caller passed an invalid argument. The message names it.
  *
@@ -72,6 +72,15 @@ export function outcomeUnknown(description: string, cause: unknown): QuorateErro
     GrpcStatus.unknown,
     `${description}: the response was lost (${messageOf(cause)}), so the commit may have succeeded: check the data before retrying`,
     { cause, retryable: false },
+  );
+}
+
+export function commitUnreplicated(description: string): QuorateError {
+  return new QuorateError(
+    "OUTCOME_UNKNOWN",
+    GrpcStatus.unknown,
+    `${description}: the primary has committed, but its wait for a synchronous standby was cancelled, so a failover can lose the commit: restore replication, and check the data before retrying`,
+    { retryable: false },
   );
 }
 

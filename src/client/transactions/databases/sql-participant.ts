@@ -91,8 +91,12 @@ export abstract class SqlParticipant<Pool, Session extends SqlSession> {
     return await run(ctx).finally(() => ctx.release());
   }
 
-  protected callWithSession<T>(what: string, call: CallOptions, use: (session: Session) => Promise<T>): Promise<T> {
-    return this.call(what, call, (ctx) => this.withSession(ctx, use));
+  protected callWithSession<T>(
+    what: string,
+    call: CallOptions,
+    use: (session: Session, ctx: OperationContext) => Promise<T>,
+  ): Promise<T> {
+    return this.call(what, call, (ctx) => this.withSession(ctx, (session) => use(session, ctx)));
   }
 
   protected async withSession<T>(

@@ -16,6 +16,11 @@ export interface Statements {
   readonly update: string;
   /** Looks for a row without locking it. */
   readonly peek: string;
+  /**
+   * Makes a transaction that has only read a branch's rows wait for synchronous standbys when it commits. The rows may
+   * come from a commit whose own wait was interrupted.
+   */
+  readonly awaitStandbys?: string;
   /** Lists the rows of the branches that have no recent row. Its values are the first branch, and the time twice. */
   readonly expired: string;
   /** Its values are the time, and then the branch and operation of each row. */
@@ -40,6 +45,10 @@ export const STATEMENTS: Readonly<Record<"postgres" | "mariadb", (table: string)
     select: `SELECT cause, result FROM ${table} WHERE branch = $1 AND operation = $2`,
     update: `UPDATE ${table} SET result = $1 WHERE branch = $2 AND operation = $3 AND result = '${PENDING}'`,
     peek: `SELECT cause FROM ${table} WHERE branch = $1 AND operation = $2`,
+    // A row lock is written to the WAL. Only a sweep conflicts with this one.
+    awaitStandbys:
+      `SELECT cause FROM ${table} WHERE branch = $1 AND current_setting('synchronous_standby_names', true) <> '' ` +
+      "FOR KEY SHARE SKIP LOCKED",
     expired: expired(table, "$1", "$2", "$3"),
     delete: (rows) =>
       `DELETE FROM ${table} WHERE at < $1 AND (branch, operation) IN ` +

@@ -175,7 +175,13 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
       };
       for (let attempt = 1; ; attempt++) {
         try {
-          return await transaction(runOnce);
+          return await transaction(async (tx) => {
+            const outcome = await runOnce(tx);
+            if (outcome.did !== "done" && statements.awaitStandbys !== undefined) {
+              await query(tx, statements.awaitStandbys, [branch]);
+            }
+            return outcome;
+          });
         } catch (error) {
           // When a call rolls back, InnoDB deadlocks the duplicates that were waiting to insert the same row.
           if (hasWorked || attempt === DEADLOCK_ATTEMPTS || !isDeadlock(error)) throw error;

@@ -22,6 +22,8 @@ export interface BackendProcess {
   /** The session's own `lock_timeout`; infinite if it has none. */
   readonly lockTimeoutMs: number;
   readonly hasForeignTables: boolean;
+  /** Whether the server has synchronous standbys. */
+  readonly hasStandbys: boolean;
 }
 
 /**

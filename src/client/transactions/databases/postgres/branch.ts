@@ -13,6 +13,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Branch, PreparedVote, TransactionName } from "../../participant.ts";
 import {
   branchEnded,
+  commitUnreplicated,
   conflict,
   outcomeUnknown,
   refused,
@@ -25,6 +26,7 @@ import { checkQuery } from "../options.ts";
 import { type BranchHost, SqlBranch } from "../sql-branch.ts";
 import type { BackendProcess } from "./backend.ts";
 import { isConflict, isOutcomeUnknown, type PostgresResult, SqlState, sqlState } from "./driver.ts";
+import { CancelledWait } from "./replication.ts";
 import type { PostgresSession } from "./session.ts";
 import {
   ACTIVITY,
@@ -33,6 +35,7 @@ import {
   isControl,
   mentions,
   PIN,
+  SHOW_WARNINGS,
   TRANSACTION_ID,
   withLockTimeout,
 } from "./statements.ts";
@@ -63,7 +66,7 @@ export interface PostgresBranchHost extends BranchHost {
   terminate(backend: BackendProcess): Promise<void>;
   /**
    * After a lost connection, waits until the process has prepared the branch or stopped running it, and returns the
-   * branch's status.
+   * branch's status once the synchronous standbys have it.
    */
   statusAfterLoss(
     backend: BackendProcess,
@@ -123,7 +126,7 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
       // Without a pin, a pooler would reclaim the server connection after PREPARE. Clients that wait for the branch's
       // locks could then fill its pool, and the commit would never run.
       const pins = this.#backend.needsPin;
-      if ((await this.#runFinalStatement(pins ? [statement, ...PIN].join("; ") : statement, ctx)) === "lost") {
+      if ((await this.#runFinalStatement(pins ? [statement, ...PIN].join("; ") : statement, ctx)) !== "done") {
         const status = await this.#host.statusAfterLoss(this.#backend, this.#transaction, ctx);
         if (status === "prepared") return activity;
         throw unavailable(ctx.what, new Error("the connection was lost, and nothing is prepared"));
@@ -147,6 +150,7 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
       const ended = await this.#runFinalStatement("COMMIT", ctx).catch((error: unknown) => {
         throw ctx.reason === null ? error : outcomeUnknown(ctx.what, ctx.reason);
       });
+      if (ended === "unreplicated") throw commitUnreplicated(ctx.what);
       if (ended === "lost") throw outcomeUnknown(ctx.what, connectionLost());
       this.#session.release();
     });
@@ -209,22 +213,28 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
   }
 
   /**
-   * Runs the statement that ends the transaction block. Returns `lost` if its outcome is unknown.
+   * Runs the statement that ends the transaction block. Returns `lost` if its outcome is unknown, and
+   * `unreplicated` if a failover can undo it. In both cases the session is destroyed.
    * @throws QuorateError if the server rejected it, after rolling back and releasing the session; or the call's timeout
    * or cancellation
    */
-  async #runFinalStatement(text: string, ctx: OperationContext): Promise<"done" | "lost"> {
+  async #runFinalStatement(text: string, ctx: OperationContext): Promise<"done" | "lost" | "unreplicated"> {
     const session = this.#session;
     this.#isEnding = true;
     try {
       // In a failed transaction, the SET that `withLockTimeout` adds raises an error. A bare PREPARE or COMMIT would
       // roll back silently.
-      const sql = withLockTimeout(text, Math.min(ctx.remainingMs, this.#backend.lockTimeoutMs));
-      const id = (await ctx.race(session.results(sql))).flatMap(({ rows }) => rows)[0]?.["transactionId"];
+      const statements = this.#backend.hasStandbys ? `${SHOW_WARNINGS}; ${text}` : text;
+      const sql = withLockTimeout(statements, Math.min(ctx.remainingMs, this.#backend.lockTimeoutMs));
+      const id = (await ctx.race(session.results(sql))).flatMap(({ rows }) => rows).at(-1)?.["transactionId"];
       if (typeof id === "string") this.#host.prepared.add(this.#transaction, id);
       return "done";
     } catch (error) {
       if (ctx.reason !== null) throw ctx.reason;
+      if (error instanceof CancelledWait) {
+        session.destroy();
+        return "unreplicated";
+      }
       const state = sqlState(error) ?? "";
       if (session.isLost || isOutcomeUnknown(state)) {
         session.destroy();

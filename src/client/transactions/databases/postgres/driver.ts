@@ -18,6 +18,12 @@ export interface PostgresClient {
   removeListener(event: "error", listener: (error: Error) => void): unknown;
 }
 
+/** The events of a `pg.Client` that carry the server's warnings. */
+export interface NoticeSource {
+  on(event: "notice", listener: (notice: { readonly routine?: string }) => void): unknown;
+  removeListener(event: "notice", listener: (notice: { readonly routine?: string }) => void): unknown;
+}
+
 /** The result of an SQL statement. */
 export interface PostgresResult<Row = Record<string, unknown>> {
   readonly rows: readonly Row[];

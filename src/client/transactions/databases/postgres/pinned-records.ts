@@ -89,7 +89,7 @@ export class PinnedRecords {
     const results = (text: string): Promise<readonly PostgresResult[]> => session.resultsKeepingPin(text);
     const query = async (text: string): Promise<PostgresResult> => (await results(text)).at(-1) as PostgresResult;
     try {
-      const value = await ctx.race(use(recordSession({ results, query })));
+      const value = await ctx.race(use(recordSession({ results, query }, ctx)));
       this.#held.hold(transaction, session);
       return { value };
     } catch (error) {

@@ -2,7 +2,8 @@
  * The PostgreSQL participant. Branches are prepared with `PREPARE TRANSACTION`, and finished by name from any session.
  *
  * It relies on these PostgreSQL guarantees: a prepared transaction survives crashes of both sides and keeps its locks,
- * and its commit or rollback is durable before it is acknowledged, regardless of `synchronous_commit`.
+ * and its commit or rollback is durable before it is acknowledged, regardless of `synchronous_commit`. That does not
+ * extend to standbys: see `replication.ts`.
  *
  * This file must not depend on the other participants or on the coordinator.
  */
@@ -17,14 +18,7 @@ import type { DriverClass } from "../../../drivers/postgres/pg-client.ts";
 import { type DatabaseOptions, type IsolationLevel, isolationOf } from "../../isolation.ts";
 import { isThreePhase } from "../../names.ts";
 import type { Branch, BranchStatus, Participant, TransactionName, TransactionRecords } from "../../participant.ts";
-import {
-  checkParticipantName,
-  checkTransactionName,
-  permissionDenied,
-  refused,
-  settingsError,
-  translateError,
-} from "../errors.ts";
+import { checkParticipantName, checkTransactionName, settingsError, translateError } from "../errors.ts";
 import { HeldSessions } from "../held-sessions.ts";
 import { notOnPrimary, PreparedBranches, warnUnconfirmed } from "../missing-branches.ts";
 import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.ts";
@@ -32,10 +26,12 @@ import { SqlParticipant } from "../sql-participant.ts";
 import { type RecordSession, SqlRecords } from "../sql-records.ts";
 import { type BackendProcess, IS_RUNNING, identityOf, TERMINATE } from "./backend.ts";
 import { PostgresBranch, type PostgresBranchHost, type PostgresHandle } from "./branch.ts";
-import { type PostgresPool, SqlState, sqlState } from "./driver.ts";
+import type { PostgresPool } from "./driver.ts";
+import { tryFinish } from "./finish.ts";
 import { PinnedRecords } from "./pinned-records.ts";
 import { translatePoolerError, warnOfFullPool } from "./pooler.ts";
 import { POSTGRES_RECORDS, recordSession } from "./records.ts";
+import { readReplicated } from "./replication.ts";
 import { poolState, reservedPool } from "./reserved-pool.ts";
 import { PostgresSession } from "./session.ts";
 import * as sql from "./statements.ts";
@@ -218,8 +214,8 @@ class PostgresDatabase
 
   async status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus> {
     checkTransactionName(transaction);
-    return await this.callWithSession(`status of ${transaction}`, call, async (session) => {
-      const { rows } = await session.query(sql.IS_PREPARED, [sql.globalId(transaction, this.name)]);
+    return await this.callWithSession(`status of ${transaction}`, call, async (session, ctx) => {
+      const rows = await readReplicated(session, sql.isPrepared(transaction, this.name), ctx);
       if (rows.length > 0) return "prepared";
       // A standby can be a read-only participant of a two-phase transaction, but never of a three-phase one.
       if (isThreePhase(transaction) && (await session.query(sql.IS_STANDBY)).rows.length > 0) {
@@ -260,8 +256,8 @@ class PostgresDatabase
       try {
         const status = await this.withSession(ctx, async (session) => {
           const isAlive = (await session.query(IS_RUNNING, identityOf(backend))).rows.length > 0;
-          const gid = sql.globalId(transaction, this.name);
-          if ((await session.query(sql.IS_PREPARED, [gid])).rows.length > 0) return "prepared";
+          if ((await readReplicated(session, sql.isPrepared(transaction, this.name), ctx)).length > 0)
+            return "prepared";
           return isAlive ? null : "unknown";
         });
         if (status !== null) return status;
@@ -282,8 +278,17 @@ class PostgresDatabase
     const session = await this.openForBranch(ctx);
     try {
       const results = await ctx.race(session.results(sql.beginStatement(ctx.remainingMs, isolation)));
-      const { pid, startedAt, slots, version, versionNumber, lockSeconds, hasForeignTables } =
-        results.flatMap(({ rows }) => rows)[0] ?? {};
+      const {
+        pid,
+        startedAt,
+        slots,
+        version,
+        versionNumber,
+        lockSeconds,
+        hasForeignTables,
+        hasStandbys,
+        hidesWarnings,
+      } = results.flatMap(({ rows }) => rows)[0] ?? {};
       if (Number(versionNumber) < MIN_VERSION * 10_000) {
         throw settingsError(ctx.what, `PostgreSQL ${String(version)} is too old: upgrade to ${MIN_VERSION} or later`);
       }
@@ -294,6 +299,9 @@ class PostgresDatabase
             "least the number of concurrent transactions (for example, max_connections), and restart PostgreSQL",
         );
       }
+      // A wrapper that hides the driver's client may also hide its notices.
+      session.mayMissCancelledWait =
+        String(hasStandbys) === "true" && (String(hidesWarnings) === "true" || !session.canPin);
       const isDedicated = session.isDirectTo(Number(pid));
       return {
         session,
@@ -303,6 +311,7 @@ class PostgresDatabase
           isDedicated,
           needsPin: !isDedicated && session.canPin,
           lockTimeoutMs: Number(lockSeconds) * 1_000 || Number.POSITIVE_INFINITY,
+          hasStandbys: String(hasStandbys) === "true",
           hasForeignTables: String(hasForeignTables) === "true",
         },
       };
@@ -320,12 +329,12 @@ class PostgresDatabase
   ): Promise<void> {
     checkTransactionName(transaction);
     const ctx = this.beginCall(`${this.name}: ${command.toLowerCase()} ${transaction}`, call);
-    const statement = `${command} PREPARED '${sql.globalId(transaction, this.name)}'`;
+    const request = { participant: this.name, transaction, command };
     try {
       const held = await this.#pinned.take(transaction, ctx);
-      let result = held === null ? "retry" : await this.#tryFinish(held, statement, ctx);
+      let result = held === null ? "retry" : await tryFinish(held, request, ctx);
       while (result === "retry") {
-        result = await this.#tryFinish(await this.open(ctx), statement, ctx);
+        result = await tryFinish(await this.open(ctx), request, ctx);
         if (result === "retry") await ctx.sleep(POLL_INTERVAL_MS, { background: true });
       }
       if (result === "missing" && command === "COMMIT") await this.#confirmCommit(transaction, ctx);
@@ -345,41 +354,6 @@ class PostgresDatabase
     warnUnconfirmed(this.name, transaction, explanation);
   }
 
-  /** Runs COMMIT PREPARED or ROLLBACK PREPARED. Returns `retry` if the session was lost or the transaction is busy. */
-  async #tryFinish(
-    session: PostgresSession,
-    statement: string,
-    ctx: OperationContext,
-  ): Promise<"done" | "missing" | "retry"> {
-    try {
-      await ctx.race(session.query(statement));
-      session.release();
-      return "done";
-    } catch (error) {
-      // If a pooler reorders a pinned session's ROLLBACK and this statement, the pinning transaction stays open, so the
-      // session must not be reused.
-      if (ctx.reason !== null || sqlState(error) === SqlState.activeTransaction) session.destroy();
-      else session.release();
-      if (ctx.reason !== null) throw ctx.reason;
-      if (session.isLost) return "retry";
-      switch (sqlState(error)) {
-        case SqlState.undefinedObject:
-          return "missing";
-        case SqlState.notInPrerequisiteState:
-          // Another session is finishing the transaction.
-          return "retry";
-        case SqlState.insufficientPrivilege:
-          throw permissionDenied(
-            ctx.what,
-            "only the user who prepared the transaction, or a superuser, can finish it",
-            error,
-          );
-        default:
-          throw refused(ctx.what, error);
-      }
-    }
-  }
-
   async #withRecordSession<T>(
     poolType: "shared" | "reserved",
     description: string,
@@ -392,7 +366,7 @@ class PostgresDatabase
       const own = transaction === undefined ? null : await this.#pinned.run(transaction, ctx, use);
       if (own !== null) return own.value;
       const pool = await this.recordPool(poolType, ctx);
-      return await this.withSession(ctx, (session) => use(recordSession(session)), pool);
+      return await this.withSession(ctx, (session) => use(recordSession(session, ctx)), pool);
     } finally {
       this.#release(ctx);
     }

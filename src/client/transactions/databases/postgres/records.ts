@@ -1,8 +1,10 @@
 /** The SQL that stores three-phase commit records in PostgreSQL. */
 
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { RECORD_TABLE, type RecordDialect, type RecordSession } from "../sql-records.ts";
 import { SqlState, sqlState } from "./driver.ts";
-import type { PostgresSession } from "./session.ts";
+import { type Queryable, readReplicated } from "./replication.ts";
+import { SHOW_WARNINGS } from "./statements.ts";
 
 /**
  * The table's schema is always `public`, because processes with different search paths see the same branches, and must
@@ -15,13 +17,12 @@ const INSPECT = `SELECT quote_ident(current_user) AS role, current_setting('tran
     WHERE nspname = 'public' AND relname = '${RECORD_TABLE}') AS persistence`;
 
 /**
- * Begins a transaction whose commit is durable. Unlike PREPARE TRANSACTION, COMMIT skips the disk sync if
+ * Makes the transaction's commit durable. Unlike PREPARE TRANSACTION, COMMIT skips the disk sync if
  * `synchronous_commit` is off, so that value is overridden. Other values are kept.
  */
-const BEGIN = [
-  "BEGIN ISOLATION LEVEL READ COMMITTED",
-  "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'",
-];
+const DURABLE =
+  "SELECT set_config('synchronous_commit', 'on', true) WHERE current_setting('synchronous_commit') = 'off'";
+const BEGIN = ["BEGIN ISOLATION LEVEL READ COMMITTED", DURABLE, SHOW_WARNINGS];
 
 export const POSTGRES_RECORDS: RecordDialect = {
   table: TABLE,
@@ -32,7 +33,7 @@ export const POSTGRES_RECORDS: RecordDialect = {
   isDeadlock: (error) => sqlState(error) === SqlState.deadlock,
 };
 
-export function recordSession(session: Pick<PostgresSession, "query" | "results">): RecordSession {
+export function recordSession(session: Queryable, ctx: OperationContext): RecordSession {
   return {
     async inspect() {
       const { role, readOnly, persistence } = (await session.query(INSPECT)).rows[0] ?? {};
@@ -48,7 +49,7 @@ export function recordSession(session: Pick<PostgresSession, "query" | "results"
       return results.slice(BEGIN.length, -1).map(({ rowCount }) => rowCount ?? 0);
     },
     async read(condition) {
-      const [row] = (await session.query(`SELECT record FROM ${TABLE} WHERE ${condition}`)).rows;
+      const [row] = await readReplicated(session, `SELECT record FROM ${TABLE} WHERE ${condition}`, ctx, [DURABLE]);
       return row === undefined ? null : String(row["record"]);
     },
   };

@@ -1,26 +1,44 @@
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
-import { isAuthFailure, type PostgresClient, type PostgresPool, type PostgresResult, sqlState } from "./driver.ts";
+import {
+  isAuthFailure,
+  type NoticeSource,
+  type PostgresClient,
+  type PostgresPool,
+  type PostgresResult,
+  sqlState,
+} from "./driver.ts";
 import { afterRollback, canBatch, isDirect, translatePoolerError } from "./pooler.ts";
+import { CancelledWait } from "./replication.ts";
 import { PIN } from "./statements.ts";
 
 /** A connection borrowed from the pool. It is either returned in a clean state or destroyed. */
 export class PostgresSession {
   /** Called once, when the connection is released or destroyed. */
   onRelease: (() => void) | null = null;
-  readonly #client: PostgresClient;
+  /** False if it is known that a cancelled wait for a standby would be reported, or that there is no standby. */
+  mayMissCancelledWait = true;
+  readonly #client: PostgresClient & NoticeSource;
+  readonly #description: string;
   readonly #returned = Promise.withResolvers<void>();
   readonly returned: Promise<void> = this.#returned.promise;
   #isLost = false;
   #isBorrowed = true;
   #isPinned = false;
+  #cancelledWaits = 0;
+  /** The warning has no SQLSTATE of its own, and its text depends on the server's locale. */
+  readonly #onNotice = ({ routine }: { readonly routine?: string }): void => {
+    if (routine === "SyncRepWaitForLSN") this.#cancelledWaits++;
+  };
   /** Without this listener, a connection that fails between statements would crash the process. */
   readonly #onError = (): void => {
     this.#isLost = true;
   };
 
-  private constructor(client: PostgresClient) {
-    this.#client = client;
+  private constructor(client: PostgresClient, description: string) {
+    this.#client = client as PostgresClient & NoticeSource;
+    this.#description = description;
+    this.#client.on("notice", this.#onNotice);
     client.on("error", this.#onError);
   }
 
@@ -31,7 +49,7 @@ export class PostgresSession {
   static async open(pool: PostgresPool, ctx: OperationContext): Promise<PostgresSession> {
     const opening = pool.connect();
     try {
-      return new PostgresSession(await ctx.race(opening));
+      return new PostgresSession(await ctx.race(opening), ctx.what);
     } catch (error) {
       if (ctx.reason !== null) {
         // The pool may still deliver the connection, which must then be released.
@@ -73,18 +91,24 @@ export class PostgresSession {
     return (await this.results(text, values)).at(-1) as PostgresResult;
   }
 
-  /** Runs `text`, and returns one result for each of its statements. */
+  /**
+   * Runs `text`, and returns one result for each of its statements.
+   * @throws CancelledWait, or the driver's error
+   */
   async results(text: string, values?: readonly unknown[]): Promise<readonly PostgresResult[]> {
+    const cancelledBefore = this.#cancelledWaits;
+    let result: unknown;
     try {
-      const result = await this.#send(text, values);
-      return (Array.isArray(result) ? result : [result]) as PostgresResult[];
+      result = await this.#send(text, values);
     } catch (error) {
       // Only an error's severity shows whether it ends the session, and the driver reports the severity in the server's
       // locale. So probe with an empty query, which succeeds on every live session, even in a failed transaction.
       if (sqlState(error) === null) this.#isLost = true;
       else await this.#client.query(";").catch(this.#onError);
-      throw error;
+      if (this.#cancelledWaits === cancelledBefore) throw error;
     }
+    if (this.#cancelledWaits > cancelledBefore) throw new CancelledWait(this.#description);
+    return (Array.isArray(result) ? result : [result]) as PostgresResult[];
   }
 
   /**
@@ -123,6 +147,7 @@ export class PostgresSession {
     this.#client.release(destroy);
     // The pool has attached its own error listener by this point.
     this.#client.removeListener("error", this.#onError);
+    this.#client.removeListener("notice", this.#onNotice);
     this.#returned.resolve();
     this.onRelease?.();
   }

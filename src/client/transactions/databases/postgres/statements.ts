@@ -22,6 +22,14 @@ export function transactionOf(gid: string, participant: string): TransactionName
   return prefix === PREFIX && owner === participant && more === undefined ? (transaction ?? null) : null;
 }
 
+/** An SQL condition: commits on this server can wait for synchronous standbys. */
+export const HAS_STANDBYS = "current_setting('synchronous_standby_names') <> '' AND NOT pg_is_in_recovery()";
+
+const HIDES_WARNINGS = "current_setting('client_min_messages') = 'error'";
+
+/** Makes the server report it if the current transaction's wait for a standby is cancelled. */
+export const SHOW_WARNINGS: string = `SELECT set_config('client_min_messages', 'warning', true) WHERE ${HIDES_WARNINGS}`;
+
 /**
  * Selects the backend's identity and settings. Every column is text, so the application's type parsers and DateStyle do
  * not matter.
@@ -30,6 +38,7 @@ const BACKEND = `SELECT pg_backend_pid()::text AS pid, to_json(statement_timesta
   current_setting('max_prepared_transactions') AS slots,
   current_setting('server_version') AS version, current_setting('server_version_num') AS "versionNumber",
   extract(epoch FROM current_setting('lock_timeout')::interval)::text AS "lockSeconds",
+  (${HAS_STANDBYS})::text AS "hasStandbys", (${HIDES_WARNINGS})::text AS "hidesWarnings",
   EXISTS (SELECT FROM pg_foreign_table)::text AS "hasForeignTables"`;
 
 /**
@@ -60,7 +69,7 @@ export function withLockTimeout(statement: string, timeoutMs: number): string {
 export const PIN: readonly string[] = ["BEGIN", `SET LOCAL idle_in_transaction_session_timeout = ${HELD_MS}`];
 
 /** Converts a duration to the value of a timeout setting, in which 0 means no limit. */
-function timeoutSetting(ms: number): number {
+export function timeoutSetting(ms: number): number {
   return Number.isFinite(ms) ? Math.max(1, Math.ceil(ms)) : 0;
 }
 
@@ -85,7 +94,10 @@ export const ACTIVITY: string = `SELECT CASE
 /** Lists all prepared transactions in the current database. */
 export const PREPARED = "SELECT gid FROM pg_prepared_xacts WHERE database = current_database()";
 
-export const IS_PREPARED = "SELECT 1 FROM pg_prepared_xacts WHERE database = current_database() AND gid = $1";
+/** Returns a query that has a row if the branch is prepared. */
+export function isPrepared(transaction: TransactionName, participant: string): string {
+  return `${PREPARED} AND gid = '${globalId(transaction, participant)}'`;
+}
 
 export const IS_STANDBY = "SELECT 1 WHERE pg_is_in_recovery()";
 
