@@ -8,6 +8,7 @@
 
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { AFFINITY, type WithAffinity } from "../../placement/balance/affinity.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
 import { isErrorStatus, PossiblyDelivered, StatusError } from "../registry/call-policy.ts";
 import { type Attempt, CALLER, type CallerOptions } from "../registry/caller.ts";
@@ -44,6 +45,8 @@ const FETCH: Spec<ServiceFetchOptions> = { ...CALLER, fetch: is.callback, keyHea
  * A request that was certainly not delivered is retried on another instance. An idempotent request (by its method or an
  * `Idempotency-Key` header) is also retried after a connection failure or status 502, 503 or 504. A request with a
  * streamed `body` option is never retried.
+ *
+ * As the `fetch` of an `httpParticipant`, it keeps each branch of a transaction on the instance that began it.
  *
  * @example
  * ```ts
@@ -95,6 +98,7 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
       return await callers.of(service).call(attempt, {
         idempotent,
         ...attemptLimit,
+        ...(AFFINITY in init ? { [AFFINITY]: (init as WithAffinity)[AFFINITY] } : {}),
         ...(key === undefined ? {} : { key }),
         ...(signal === null ? {} : { signal }),
       });

@@ -18,6 +18,7 @@ import {
   OperationContext,
   tryOnceIfZeroTimeout,
 } from "../../context/operation-context.ts";
+import { AFFINITY, type Affinity, type WithAffinity } from "../../placement/balance/affinity.ts";
 import { BALANCER, type BalancerOptions } from "../../placement/balance/balancer.ts";
 import type { Balancer, PickResult } from "../../placement/balance/policy.ts";
 import type { PlacementKey } from "../../placement/placement.ts";
@@ -169,16 +170,19 @@ export class Caller implements AsyncDisposable {
     options: ServiceCallOptions = {},
   ): Promise<T> {
     is.callback(make, "caller.call", "make");
+    const affinity = (options as WithAffinity<Instance> | null)?.[AFFINITY];
     options = checkOptions("caller.call", options, SERVICE_CALL);
     const { isFailure, attemptTimeoutMs = Number.POSITIVE_INFINITY } = this.#options;
-    const idempotent = options.idempotent === true;
+    const idempotent =
+      affinity?.instance === undefined ? options.idempotent === true : affinity.failoverMs !== undefined;
     const attempts = options.attempts ?? this.#options.attempts ?? DEFAULT_ATTEMPTS;
     const { clock, random } = this.#store;
     using ctx = this.#context(options);
     const backoff = new Backoff(random);
     const tried = new Set<string>();
     for (let number = 1; ; number++) {
-      const picked = await this.#pick(ctx, options.key, tried);
+      const kept = number === 1 ? this.#pickKept(ctx, affinity) : null;
+      const picked = kept ?? (await this.#pick(ctx, options.key, tried));
       tried.add(picked.instance.id);
       const timeoutMs = Math.min(attemptTimeoutMs, picked.probeTimeoutMs ?? attemptTimeoutMs);
       const isLimited = idempotent && number < attempts && timeoutMs < ctx.remainingMs;
@@ -187,7 +191,7 @@ export class Caller implements AsyncDisposable {
         clock,
         isFailure,
         delayMs: Math.min(CONNECT_DELAY_MS, ctx.remainingMs / 3),
-        maxConnections: attempts,
+        maxConnections: kept === null ? attempts : 1,
         pickOther: () => this.#pickUntried(options.key, tried),
         send: (instance) => make(instance, attempt as Attempt),
       });
@@ -199,6 +203,7 @@ export class Caller implements AsyncDisposable {
         this.#retryBudget?.record(attempt);
         const result = await scope.race(race.run(attempt));
         race.picked.ended({ now: clock.now(), ok: true });
+        if (affinity !== undefined) affinity.instance = race.picked.instance;
         return result;
       } catch (error) {
         const isAborted = ctx.isDone && hasCode(error, "ABORTED");
@@ -206,6 +211,7 @@ export class Caller implements AsyncDisposable {
           ? outcomeOfAbort(options.signal?.reason, isFailure)
           : outcomeOfError(error, isFailure);
         race.picked.ended({ now: clock.now(), ...outcome });
+        if (affinity?.failoverMs !== undefined) affinity.instance = undefined;
         if (ctx.isDone || number >= attempts || !mayRetry(error, idempotent)) throw error;
         if (attempt !== undefined && !isUndelivered(error) && !claimRetry(attempt)) throw error;
       }
@@ -235,6 +241,14 @@ export class Caller implements AsyncDisposable {
   #context(options: ContextOptions): OperationContext {
     const { timeoutMs = DEFAULT_TIMEOUT_MS } = this.#options;
     return new OperationContext(this.#store.clock, { timeoutMs, ...options });
+  }
+
+  /** Picks the instance of an affinity. That bypasses the balancer, which does not know a draining instance. */
+  #pickKept(ctx: OperationContext, { instance, failoverMs }: Affinity<Instance> = {}): PickResult<Instance> | null {
+    if (instance === undefined || this.#error !== null) return null;
+    ctx.throwIfDone();
+    const canFailOver = failoverMs !== undefined && this.instances.some(({ id }) => id !== instance.id);
+    return { instance, ended: () => undefined, ...(canFailOver ? { probeTimeoutMs: failoverMs } : {}) };
   }
 
   #pickUntried(key: PlacementKey | undefined, tried: Set<string>): PickResult<Instance> | null {

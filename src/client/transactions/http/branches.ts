@@ -8,6 +8,10 @@
  * Responses to calls are cached while their branch is open, so a duplicate request gets the same response. None of this
  * state survives a restart of the service. Open branches are then rolled back with the service's connections, and the
  * participant itself tracks the prepared ones.
+ *
+ * A repeated `begin` can open a second, empty branch on another instance, or on this one after a restart. Each branch
+ * therefore has a random token. The coordinator repeats the one that it received, and a branch with another token
+ * counts as missing, so the branch that votes is the one that ran every successful call.
  */
 
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
@@ -22,7 +26,15 @@ export interface BranchLimits {
   readonly maxBranches: number;
 }
 
+/** The options of a request, with the branch token from its body. Coordinators before 0.8 send none. */
+export interface BranchRequest extends CallOptions {
+  readonly token?: unknown;
+}
+
 interface Entry<Handle> {
+  readonly token: string;
+  /** Whether the coordinator has announced that it repeats the token. */
+  readonly requiresToken: boolean;
   readonly branch: Promise<Branch<Handle>>;
   /** Cached responses, by idempotency key. */
   readonly responses: Map<string, Promise<unknown>>;
@@ -39,30 +51,40 @@ export class Branches<Handle> {
   readonly #limits: BranchLimits;
   readonly #entries = new Map<TransactionName, Entry<Handle>>();
   /**
-   * Transactions that were committed, aborted, or rolled back before they began. Only their names are kept, to reject
-   * late requests.
+   * Transactions that were committed, or that ended before they began here. Only their names are kept, to reject late
+   * requests.
    */
   readonly #refused = new Map<TransactionName, ReturnType<typeof setTimeout>>();
   /** The number of entries that are open or prepared. */
   #activeCount = 0;
+  #forgetting: Promise<void> | null = null;
 
   constructor(participant: Participant<Handle>, limits: BranchLimits) {
     this.#participant = participant;
     this.#limits = limits;
   }
 
-  async begin(transaction: TransactionName, call: CallOptions): Promise<void> {
+  /** Opens the branch unless it is open, and returns its token. */
+  async begin(transaction: TransactionName, call: CallOptions, requiresToken = false): Promise<string> {
+    const { maxBranches } = this.#limits;
+    if (this.#activeCount >= maxBranches) {
+      this.#forgetting ??= this.#forgetFinished(call).finally(() => {
+        this.#forgetting = null;
+      });
+      await this.#forgetting;
+    }
     const existing = this.#entries.get(transaction);
     if (this.#refused.has(transaction) || (existing !== undefined && existing.state !== "open"))
       throw branchEnded(transaction);
     if (existing !== undefined) {
       await existing.branch;
-      return;
+      return existing.token;
     }
-    const { maxBranches } = this.#limits;
     if (this.#activeCount >= maxBranches) throw tooManyBranches(maxBranches);
     const branch = this.#participant.begin(transaction, call);
     const entry: Entry<Handle> = {
+      token: crypto.randomUUID(),
+      requiresToken,
       branch,
       responses: new Map(),
       stop: new AbortController(),
@@ -76,12 +98,18 @@ export class Branches<Handle> {
     try {
       await branch;
       this.#resetIdleTimer(transaction, entry);
+      return entry.token;
     } catch (error) {
       this.#forget(transaction, entry);
       // The branch was rolled back while it was starting.
       if (entry.stop.signal.aborted) this.#refuse(transaction);
       throw error;
     }
+  }
+
+  /** Whether this instance has the branch with this token, or remembers how it ended. */
+  holds(transaction: TransactionName, token: unknown): boolean {
+    return this.#find(transaction, token) !== undefined;
   }
 
   /**
@@ -92,10 +120,10 @@ export class Branches<Handle> {
   async call<T>(
     transaction: TransactionName,
     key: string,
-    call: CallOptions,
+    { token, ...call }: BranchRequest,
     run: (handle: Handle, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
-    const entry = this.#entries.get(transaction);
+    const entry = this.#find(transaction, token);
     if (entry === undefined || entry.state !== "open") throw branchEnded(transaction);
     return await this.#runOnce(transaction, entry, key, call, async (branch) => {
       if (entry.state !== "open") throw branchEnded(transaction);
@@ -104,8 +132,8 @@ export class Branches<Handle> {
     });
   }
 
-  async prepare(transaction: TransactionName, call: CallOptions): Promise<PreparedVote> {
-    const entry = this.#entries.get(transaction);
+  async prepare(transaction: TransactionName, { token, ...call }: BranchRequest): Promise<PreparedVote> {
+    const entry = this.#find(transaction, token);
     // Without an entry, the service may have restarted, or another instance may have prepared the branch, so ask the
     // participant.
     if (entry === undefined) {
@@ -127,8 +155,8 @@ export class Branches<Handle> {
     });
   }
 
-  async commitAlone(transaction: TransactionName, call: CallOptions): Promise<void> {
-    const entry = this.#entries.get(transaction);
+  async commitAlone(transaction: TransactionName, { token, ...call }: BranchRequest): Promise<void> {
+    const entry = this.#find(transaction, token);
     if (entry === undefined) {
       if ((await this.#participant.status(transaction, call)) === "committed") return;
       throw branchEnded(transaction);
@@ -155,8 +183,8 @@ export class Branches<Handle> {
     const entry = this.#entries.get(transaction);
     if (entry === undefined) return;
     // Drop the cached vote, so that a duplicate prepare does not get "yes".
-    this.#forget(transaction, entry);
-    this.#refuse(transaction);
+    entry.responses.delete("prepare");
+    this.#end(transaction, entry);
   }
 
   /** Rolls the branch back unless it is prepared, and prevents it from being begun again. */
@@ -188,6 +216,23 @@ export class Branches<Handle> {
     await Promise.all([...this.#entries.keys()].map((transaction) => this.rollback(transaction, call)));
     for (const timer of [...this.#entries.values()].map((entry) => entry.timer)) clearTimeout(timer ?? undefined);
     for (const timer of this.#refused.values()) clearTimeout(timer);
+  }
+
+  #find(transaction: TransactionName, token: unknown): Entry<Handle> | undefined {
+    const entry = this.#entries.get(transaction);
+    return (token === undefined ? entry?.requiresToken === false : entry?.token === token) ? entry : undefined;
+  }
+
+  /** Forgets the prepared branches that another instance has finished, so that they do not count toward `maxBranches`. */
+  async #forgetFinished(call: CallOptions): Promise<void> {
+    const prepared = [...this.#entries].filter(([, { state }]) => state === "prepared");
+    if (prepared.length === 0) return;
+    const inDoubt = new Set(await this.#participant.inDoubt(call));
+    for (const [transaction, entry] of prepared) {
+      if (inDoubt.has(transaction)) continue;
+      this.#forget(transaction, entry);
+      this.#refuse(transaction);
+    }
   }
 
   /** Runs a request after the branch's earlier requests. Duplicates with the same key get the same response. */

@@ -6,8 +6,9 @@
  * Guarantees: a request has no effect if it is unsigned, too old, or for a branch that has ended. A duplicate request
  * is executed once, and each copy gets a response.
  *
- * Not guaranteed: protection against the replay of captured requests if the service restarts within the signature
- * window. To limit that risk, `begin` requests signed before the restart are rejected, and TLS prevents capture.
+ * A `begin` that is replayed after a restart opens an empty branch with a new token, which no replayed request has.
+ * For coordinators without tokens, a `begin` signed before the restart is rejected instead. The header that tells them
+ * apart needs no signature: adding it makes the branch refuse requests without a token.
  */
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
@@ -16,7 +17,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { validParticipant } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
-import { Branches } from "./branches.ts";
+import { Branches, type BranchRequest } from "./branches.ts";
 import { notFound, unauthenticated } from "./errors.ts";
 import { serveRecords } from "./record-routes.ts";
 import { type HttpSecrets, type Signature, Signatures, validSecrets } from "./signature.ts";
@@ -30,6 +31,7 @@ import {
   parseOperationPath,
   parseRecordOperationPath,
   readBodyBytes,
+  TOKEN_BYTES,
   WINDOW_MS,
 } from "./wire.ts";
 
@@ -119,6 +121,7 @@ interface VerifiedRequest {
   readonly idempotencyKey: string;
   readonly body: Readonly<Record<string, unknown>>;
   readonly call: CallOptions;
+  readonly usesTokens: boolean;
 }
 
 class Service<Handle> {
@@ -164,15 +167,20 @@ class Service<Handle> {
       hex: request.headers.get(HEADERS.signature) ?? "",
     };
     let isAuthenticated = false;
+    // An error repeats the token only if this instance holds the branch. Another cannot know whether it has committed.
+    let heldToken: unknown;
     try {
-      const bytes = await readBodyBytes(request, "REQUEST", "a coordinator", this.#maxBytes);
+      const bytes = await readBodyBytes(request, "REQUEST", "a coordinator", this.#maxBytes + TOKEN_BYTES);
       const message = await this.#verifyRequest(request, signature, bytes, () => {
         isAuthenticated = true;
       });
-      return await this.#signedResponse(signature, 200, encodeBody(await this.#execute(message)));
+      const { branchToken } = message.body;
+      const route = parseOperationPath(message.path);
+      if (route !== null && this.#branches.holds(route.transaction, branchToken)) heldToken = branchToken;
+      return await this.#signedResponse(signature, 200, encodeBody({ branchToken, ...(await this.#execute(message)) }));
     } catch (error) {
       const { status, body } = errorResponse(error);
-      const bytes = encodeBody(body);
+      const bytes = encodeBody({ ...body, branchToken: heldToken });
       // Sign the error only if the request was authenticated.
       if (isAuthenticated) return await this.#signedResponse(signature, status, bytes);
       return new Response(bytes, { status, headers: { "content-type": "application/json" } });
@@ -220,10 +228,11 @@ class Service<Handle> {
       // The request's signal is not used. If the sender disconnects, the work continues, and the sender's retry gets
       // the result.
       call: { timeoutMs: timeoutMs > 0 ? timeoutMs : TIMEOUT_MS },
+      usesTokens: request.headers.has(HEADERS.branchTokens),
     };
   }
 
-  async #execute({ path, timestamp, idempotencyKey, body, call }: VerifiedRequest): Promise<unknown> {
+  async #execute({ path, timestamp, idempotencyKey, body, call, usesTokens }: VerifiedRequest): Promise<object> {
     if (path === IN_DOUBT_PATH) return { transactions: await this.#participant.inDoubt(call) };
     const { records } = this.#participant;
     const recordOperation = parseRecordOperationPath(path);
@@ -238,19 +247,19 @@ class Service<Handle> {
         `${HEADERS.idempotencyKey} is ${JSON.stringify(idempotencyKey)}: expected ${transaction}/${operation}`,
       );
     }
+    const inBranch: BranchRequest = { ...call, token: body["branchToken"] };
     switch (operation) {
       case "begin":
-        if (timestamp < this.#startedAt) {
+        if (!usesTokens && timestamp < this.#startedAt) {
           throw unauthenticated(
             `the request timestamp ${timestamp} is from before the service was started (${this.#startedAt})`,
           );
         }
-        await this.#branches.begin(transaction, call);
-        return {};
+        return { branchToken: await this.#branches.begin(transaction, call, usesTokens) };
       case "call":
-        return await this.#call(transaction, idempotencyKey, body, call);
+        return await this.#call(transaction, idempotencyKey, body, inBranch);
       case "prepare":
-        return { vote: await this.#branches.prepare(transaction, call) };
+        return { vote: await this.#branches.prepare(transaction, inBranch) };
       case "commit":
         await this.#branches.commit(transaction, call);
         return {};
@@ -258,7 +267,7 @@ class Service<Handle> {
         await this.#branches.abort(transaction, call);
         return {};
       case "commit-alone":
-        await this.#branches.commitAlone(transaction, call);
+        await this.#branches.commitAlone(transaction, inBranch);
         return {};
       case "rollback":
         await this.#branches.rollback(transaction, call);
@@ -272,8 +281,8 @@ class Service<Handle> {
     transaction: TransactionName,
     key: string,
     body: Readonly<Record<string, unknown>>,
-    call: CallOptions,
-  ): Promise<unknown> {
+    call: BranchRequest,
+  ): Promise<object> {
     if (!/^\/call\/[1-9]\d{0,8}$/.test(key.slice(transaction.length)) || !key.startsWith(transaction)) {
       throw invalidArgument(
         `${HEADERS.idempotencyKey} is ${JSON.stringify(key)}: expected ${transaction}/call/<number>`,

@@ -24,6 +24,8 @@ export const HEADERS = {
   keyId: "quorate-key",
   signature: "quorate-signature",
   timeoutMs: "quorate-timeout-ms",
+  /** On `begin`: the coordinator will repeat the branch token. It is a header because services may require an empty body. */
+  branchTokens: "quorate-branch-tokens",
 } as const;
 
 /** Operations on a transaction branch. */
@@ -38,6 +40,8 @@ export const RECORDS_PATH = "/records/";
 export const IN_DOUBT_PATH = "/in-doubt";
 /** Default size limit of a message. To use another limit, configure it on both sides. */
 export const MAX_BYTES = 1_048_576;
+/** What a branch token of 36 characters adds to a body. It does not count toward the size limit. */
+export const TOKEN_BYTES = 53;
 /**
  * The default maximum difference, in ms and in either direction, between a request's timestamp and the service's clock.
  */
