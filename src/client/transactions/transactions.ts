@@ -143,6 +143,7 @@ export class Transactions implements AsyncDisposable {
       // store.
       isForeign: async (participant, name, call) => participant === KV && (await realm.read(call)) !== realmOf(name),
       isInFlight: (name) => this.#inFlight.has(name),
+      unwrittenAudit: () => this.#outcomeLog.unwritten,
       isOwn: (name) => this.#threePhase.owns(name),
       ended: (name, outcome) => {
         this.#outcomeLog.add({

@@ -27,6 +27,7 @@ import {
   AUDIT,
   type AuditEntry,
   auditEntriesOf,
+  auditKeyAt,
   encodeRecord,
   type OutcomeRecord,
   OWNERS,
@@ -313,11 +314,7 @@ export class Operations {
         success: [
           ...(isDecided ? [] : [putOp(outcomeKey(name), encodeRecord(outcomeRecord), lease)]),
           ...(after === null ? [] : [putOp(key, encodeRecord(after), after.durable.decision === null ? lease : 0n)]),
-          putOp(
-            `${AUDIT}${Math.round(at).toString().padStart(14, "0")}-operator-${name}`,
-            encodeRecord([entry]),
-            lease,
-          ),
+          putOp(`${auditKeyAt(at)}-operator-${name}`, encodeRecord([entry]), lease),
         ],
         failure: [],
       },
@@ -355,8 +352,15 @@ export function oldestFirst(a: TransactionView, b: TransactionView): number {
   return (a.at ?? 0) - (b.at ?? 0);
 }
 
-/** Returns the most authoritative entry: an operator's, or else the last one with a known outcome. */
+/**
+ * Returns the most authoritative entry: an operator's, or else the last one with a known outcome. A commit is final, so
+ * an abort of the same transaction means that a branch reappeared after a failover, and was rolled back.
+ */
 function conclusiveEntry(audited: readonly AuditEntry[]): AuditEntry | undefined {
+  const commit = audited.findLast(({ outcome }) => outcome === "committed");
+  if (commit !== undefined && audited.some(({ outcome }) => outcome === "aborted")) {
+    return { ...commit, note: "a branch was rolled back after the commit: check each participant's data" };
+  }
   return audited.findLast(({ by }) => by === "operator") ?? audited.findLast(({ outcome }) => outcome !== "unknown");
 }
 

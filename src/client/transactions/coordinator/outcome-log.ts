@@ -10,18 +10,17 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { putRequest } from "../../kv/requests.ts";
 import { TtlLeases } from "../../session/ttl-leases.ts";
-import { AUDIT, type AuditEntry, encodeRecord } from "./records.ts";
+import { type AuditEntry, auditKeyAt, encodeRecord } from "./records.ts";
 
 const FLUSH_MS = 1_000;
 const MAX_BATCH_SIZE = 500;
 const MAX_ATTEMPTS = 5;
-/** Timestamps in keys are padded to this many digits, so that the keys sort by time. */
-const TIME_DIGITS = 14;
 
 export class OutcomeLog {
   readonly #store: Store;
   readonly #retentionMs: number;
   readonly #leases: TtlLeases;
+  readonly #writing = new Set<readonly AuditEntry[]>();
   #buffer: AuditEntry[] = [];
   #timer: Scheduled | null = null;
   #sequence = 0;
@@ -30,6 +29,11 @@ export class OutcomeLog {
     this.#store = store;
     this.#retentionMs = retentionMs;
     this.#leases = new TtlLeases(store, Math.max(retentionMs, 60_000), 0);
+  }
+
+  /** The entries that are buffered or being written. */
+  get unwritten(): readonly AuditEntry[] {
+    return [...this.#writing, this.#buffer].flat();
   }
 
   add(entry: AuditEntry): void {
@@ -48,10 +52,11 @@ export class OutcomeLog {
     const [first] = entries;
     if (first === undefined) return;
     this.#sequence += 1;
-    const time = String(Math.round(first.at)).padStart(TIME_DIGITS, "0");
     // The suffix is random, because two processes may write in the same millisecond.
-    const key = `${AUDIT}${time}-${this.#store.random.uint32().toString(36)}${this.#sequence.toString(36)}`;
+    const key = `${auditKeyAt(first.at)}-${this.#store.random.uint32().toString(36)}${this.#sequence.toString(36)}`;
+    this.#writing.add(entries);
     await this.putWithRetention(key, encodeRecord(entries), call).catch(() => undefined);
+    this.#writing.delete(entries);
   }
 
   /** Puts a key that expires after the retention period. */

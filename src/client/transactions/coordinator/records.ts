@@ -93,6 +93,11 @@ export function outcomeKey(name: TransactionName): ByteString {
   return `${OUTCOMES}${name}`;
 }
 
+/** The prefix of the audit keys of a Unix time in ms. It is padded, so that the keys sort by time. */
+export function auditKeyAt(at: number): ByteString {
+  return `${AUDIT}${String(Math.round(at)).padStart(14, "0")}`;
+}
+
 export function encodeRecord(record: SlotRecord | OutcomeRecord | readonly AuditEntry[]): ByteString {
   return byteStringOfText(JSON.stringify(record));
 }

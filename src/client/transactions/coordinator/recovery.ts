@@ -13,7 +13,8 @@
  *    the slot is aborted.
  * 4. A decision is removed only after every participant that voted yes has applied it. A prepared branch whose epoch is
  *    not in its slot's record therefore belongs to an aborted transaction, unless the slot's owner is alive. In that
- *    case only the owner knows the outcome.
+ *    case only the owner knows the outcome. A failover can undo an applied commit, so recovery checks the audit log
+ *    before it aborts (`recent-commits.ts`).
  *
  * Several processes may run recovery concurrently and repeatedly, because every write is conditional and participants
  * commit and abort idempotently.
@@ -35,6 +36,7 @@ import type { Epoch, Outcome } from "../protocol/machine.ts";
 import { RecoveryFailures } from "../recovery-failures.ts";
 import type { CoordinatorId } from "./coordinator-id.ts";
 import type { OutcomeLog } from "./outcome-log.ts";
+import { RecentCommits } from "./recent-commits.ts";
 import { encodeRecord, OWNERS, ownerKey, SLOTS, type SlotRecord, slotKey, slotRecordOf } from "./records.ts";
 import type { Slots } from "./slots.ts";
 import { machineOf } from "./two-phase-run.ts";
@@ -212,11 +214,13 @@ export class Recovery {
         totals.errors.push(error);
       }
     });
+    const { store, outcomeLog } = this.#context;
+    const commits = new RecentCommits(store, outcomeLog.unwritten, {});
     await Promise.all(
       [...this.#context.participants.values()].map(async (participant) => {
         try {
           const names = await participant.inDoubt({ timeoutMs: CALL_TIMEOUT_MS });
-          await forEachConcurrently(names, (name) => this.#recoverBranch(realm, participant, name, totals));
+          await forEachConcurrently(names, (name) => this.#recoverBranch(realm, participant, name, commits, totals));
         } catch (error) {
           totals.errors.push(error);
         }
@@ -349,12 +353,13 @@ export class Recovery {
     realm: string,
     participant: Participant<object>,
     name: TransactionName,
+    commits: RecentCommits,
     totals: { committed: number; aborted: number; errors: unknown[] },
   ): Promise<void> {
     const parts = parseTransactionName(name);
     if (parts === null || parts.realm !== realm || this.#context.isInFlight(name)) return;
     try {
-      const outcome = await this.#outcomeOf(parts, participant, name, totals);
+      const outcome = await this.#outcomeOf(parts, participant, name, commits, totals);
       if (outcome === null) return;
       const call = { timeoutMs: CALL_TIMEOUT_MS };
       if (outcome === "committed") await participant.commit(name, call);
@@ -374,6 +379,7 @@ export class Recovery {
     parts: NameParts,
     participant: Participant<object>,
     name: TransactionName,
+    commits: RecentCommits,
     totals: { committed: number; errors: unknown[] },
   ): Promise<Outcome | null> {
     const { slot, epoch } = parts;
@@ -388,7 +394,7 @@ export class Recovery {
     // Since the branch was listed, it may have been committed and its slot reused or deleted.
     if ((await participant.status(name, { timeoutMs: CALL_TIMEOUT_MS })) !== "prepared") return null;
     if (found !== null && isCommitted(found.record, epoch)) return "committed";
-    return await this.#presumeAbort(name);
+    return (await commits.has(name)) ? "committed" : await this.#presumeAbort(name);
   }
 
   /**

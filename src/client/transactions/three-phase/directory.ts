@@ -2,9 +2,12 @@
 
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { RecentCommits } from "../coordinator/recent-commits.ts";
+import type { AuditEntry } from "../coordinator/records.ts";
 import { isThreePhase, KV } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { Outcome } from "../protocol/machine.ts";
+import { StoreParticipant } from "../store/store-participant.ts";
 import { callWithTimeout, type Ports } from "./calls.ts";
 import { unregistered } from "./errors.ts";
 import { supportsThreePhase } from "./records.ts";
@@ -19,9 +22,14 @@ export interface RecoveryContext extends Ports {
   isInFlight?(name: TransactionName): boolean;
   /** Whether this process began the transaction. */
   isOwn?(name: TransactionName): boolean;
+  /** The audit entries of this client that may not be in the store yet. */
+  unwrittenAudit?(): readonly AuditEntry[];
   /** Called for each branch that recovery finishes. */
   ended?(name: TransactionName, outcome: Outcome): void;
 }
+
+/** Time limit for reading the audit log. It is short, because recovery has to work while the cluster is down. */
+const AUDIT_TIMEOUT_MS = 2_000;
 
 type Send<T> = (participant: Participant<object>, call: CallOptions) => Promise<T>;
 
@@ -33,6 +41,7 @@ export class Directory {
    */
   readonly #timedOut = new Map<string, unknown>();
   readonly #ctx: OperationContext;
+  #commits: RecentCommits | null = null;
 
   constructor(context: RecoveryContext, ctx: OperationContext) {
     this.context = context;
@@ -77,6 +86,17 @@ export class Directory {
     // Bypass `call`, because a cached coordinator ID can decide this even after the store has timed out.
     const isOwn = async (call: CallOptions): Promise<boolean> => !(await this.context.isForeign?.(KV, name, call));
     return await callWithTimeout(clock, KV, callTimeoutMs, isOwn).catch(() => false);
+  }
+
+  /** Whether the cluster's audit log shows that the transaction committed. False if the log cannot be read. */
+  async isKnownCommitted(name: TransactionName): Promise<boolean> {
+    const kv = this.context.participants.get(KV);
+    if (!(kv instanceof StoreParticipant)) return false;
+    this.#commits ??= new RecentCommits(kv.store, this.context.unwrittenAudit?.() ?? [], {
+      timeoutMs: AUDIT_TIMEOUT_MS,
+      signal: this.#ctx.signal,
+    });
+    return await this.#commits.has(name).catch(() => false);
   }
 
   inDoubt(at: string): Promise<readonly TransactionName[]> {

@@ -61,11 +61,12 @@ export class Termination {
     const name = this.#name;
     const { foundAt, expired = false } = this.#options;
     if (expired && !(await directory.trustsAbsence(name))) return;
+    const committed = !expired && (await directory.isKnownCommitted(name));
     const record = await directory.call(name, foundAt, (participant, call) => this.#records.read(participant, call));
     if (record === null && !(await directory.isPrepared(name, foundAt))) return;
     const header = record ?? { participants: [], createdAt: Math.round(directory.context.clock.wallClock()) };
     this.#mayFence = expired;
-    let driver = await this.#drive(header);
+    let driver = await this.#drive(header, committed);
     if (isUndecided(driver.run) && this.#needsFence() && (await directory.trustsAbsence(name))) {
       this.#mayFence = true;
       driver = await this.#drive(header);
@@ -91,10 +92,11 @@ export class Termination {
     return !this.#mayFence && seen.includes(null) && !seen.some((record) => record?.state === "preCommitted");
   }
 
-  async #drive({ participants, createdAt }: RecordHeader): Promise<Driver> {
+  async #drive({ participants, createdAt }: RecordHeader, committed = false): Promise<Driver> {
     const { context } = this.#directory;
     const { foundAt, expired = false, only } = this.#options;
-    const run = recover({ id: context.random.uint64().toString(36), participants, createdAt, foundAt, expired });
+    const id = context.random.uint64().toString(36);
+    const run = recover({ id, participants, createdAt, foundAt, expired, committed });
     let permitted = true;
     const driver = new Driver(context, run, {
       send: (request) => this.#send(request),

@@ -50,6 +50,8 @@ export interface RecoveryOptions extends RunOptions {
   readonly foundAt: string;
   /** Whether `RECORD_RETENTION_MS` has passed, so that the records can be deleted. */
   readonly expired: boolean;
+  /** Whether the transaction is known to have committed, so that the run needs no election. */
+  readonly committed?: boolean;
 }
 
 /** The state of a run. */
@@ -79,7 +81,8 @@ export function coordinate(options: RunOptions): Run {
 /** Starts the termination protocol. It is safe at any time, in any number of processes. */
 export function recover(options: RecoveryOptions): Run {
   const { participants, foundAt, expired } = options;
-  return elect(newRun(options, expired ? "cleanup" : "recovery", participants.length > 0 ? participants : [foundAt]));
+  const run = newRun(options, expired ? "cleanup" : "recovery", participants.length > 0 ? participants : [foundAt]);
+  return options.committed === true ? finish(run, "committed") : elect(run);
 }
 
 /**
