@@ -3,6 +3,9 @@ import { Pool, type PoolClient } from "pg";
 import { sqlBarrier } from "quorate";
 
 const pool = new Pool({ connectionString: process.env.POSTGRES_URL });
+// Without these listeners, a lost connection ends the process.
+pool.on("error", console.error); // idle connections
+pool.on("connect", (client) => client.on("error", console.error)); // borrowed connections
 const barrier = sqlBarrier<PoolClient>({
   dialect: "postgres",
   async transaction(work) {
@@ -13,7 +16,7 @@ const barrier = sqlBarrier<PoolClient>({
       await client.query("commit");
       return result;
     } catch (error) {
-      await client.query("rollback");
+      await client.query("rollback").catch(() => undefined);
       throw error;
     } finally {
       client.release();
