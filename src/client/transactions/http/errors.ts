@@ -36,7 +36,8 @@ export function branchEnded(transaction: string): QuorateError {
   return new QuorateError(
     "BRANCH_OVER",
     GrpcStatus.failedPrecondition,
-    `no open branch of ${transaction}: it has ended, exceeded idleMs, or is on another service instance`,
+    `no open branch of ${transaction}: it has ended, exceeded idleMs, or is on another service instance. ` +
+      "With several instances, route by transaction, or use serviceFetch and pass it the request's options unchanged",
   );
 }
 
