@@ -21,11 +21,22 @@ const cwd = mkdtempSync(join(tmpdir(), "quorate-defaults-"));
 after(() => rmSync(cwd, { recursive: true, force: true }));
 const hasDefaults = (q: Quorate): boolean => TaskType.optionsOf(q.tasks.type("t")).refundTypeRate === true;
 
+/** Gives each field of a nested option a dotted name, such as `steps.attempts`. */
+const flattened = ([name, value]) =>
+  typeof value === "object" && Object.keys(value).length > 0
+    ? Object.entries(value).flatMap(([field, inner]) => flattened([`${name}.${field}`, inner]))
+    : [[name, value]];
+
 test("the reference page lists the table", () => {
-  const rows = read("docs/reference/defaults.md").matchAll(/^\| [^|]+ \| \[?`(\w+)`[^|]* \| `([^`]+)` \|/gm);
+  const [version, sections] = Object.entries(DEFAULTS).at(-1);
+  const heading = `What ${version} sets`;
+  const parts = read("docs/reference/defaults.md").split(/^## /m);
+  const table = parts.find((part) => part.startsWith(heading));
+  assert.ok(table, `the page has no section "${heading}"`);
+  const rows = table.matchAll(/^\| [^|]+ \| \[?`([\w.]+)`[^|]* \| `([^`]+)` \|/gm);
   assert.deepEqual(
-    Object.fromEntries(Array.from(rows, ([, name, value]) => [name, runInThisContext(`(${value})`)])),
-    Object.assign({}, ...Object.values(DEFAULTS["0.6"])),
+    new Set(Array.from(rows, ([, name, value]) => [name, runInThisContext(`(${value})`)])),
+    new Set(Object.values(sections).flatMap(Object.entries).flatMap(flattened)),
   );
 });
 

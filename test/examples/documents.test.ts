@@ -56,31 +56,41 @@ test("the guide's index links to every page, and every primitive appears in the 
 });
 
 test("the README's throughput ratios are those of the performance page", () => {
-  const rows = read("docs/performance.md").split("\n");
-  const figures = (label: string): number[] => {
-    const row = rows.find((line) => line.startsWith(`| ${label}`));
+  const rows = rowsOf(read("docs/performance.md"));
+  const figure = (label: string, column: number): number => {
+    const row = rows.find(([first]) => first.startsWith(label));
     assert.ok(row, `the performance page has no row "${label}"`);
-    return row.replaceAll(",", "").split("|").slice(2, -1).map(Number);
+    return Number(row[column].replaceAll(",", ""));
   };
-  const ratio = (label: string) => figures(label).at(-1);
-  const [quorate, bullmq, , graphile, pgBoss] = figures("Empty handlers");
-  const first = rows.findIndex((line) => line.startsWith("| Puts of 256 B"));
-  const range = (column: number): string => {
-    const ratios = rows.slice(first, rows.indexOf("", first)).map((line) => Number(line.split("|")[column]));
-    return `${Math.min(...ratios).toFixed(1)} to ${Math.max(...ratios).toFixed(1)}`;
-  };
-  for (const claim of [
-    `${range(4)} times the throughput when warm and ${range(5)} when fresh`,
-    `${(quorate / graphile).toFixed(1)} times as fast as with graphile-worker`,
-    `single submits ${ratio("Single submits, 32")} times`,
-    `${ratio("Uncontended lock, embedded")} times as fast embedded`,
-    `${ratio("The same, three members")} times on three members (${ratio("One lock")} under contention)`,
-    `${(quorate / bullmq).toFixed(1)} times as fast as with BullMQ`,
-    `${(quorate / pgBoss).toFixed(1)} times as fast as with pg-boss`,
-  ]) {
-    assert.ok(read("README.md").includes(claim), `the README should say "${claim}"`);
-  }
+  const backlog = (peer: number) => Number((figure("Empty handlers", 1) / figure("Empty handlers", peer)).toFixed(1));
+  const [, speed] = /^## Speed$(.*?)^## /ms.exec(read("README.md"));
+  assert.deepEqual(
+    rowsOf(speed)
+      .slice(2)
+      .map(([, store, peer, ratio]) => [store, peer, Number(ratio)]),
+    [
+      ["Three members", "etcd", figure("Puts of 256 B", 3)],
+      ["Three members", "etcd", figure("The same, one client", 3)],
+      ["Three members", "etcd", figure("freezes", 3)],
+      ["Three members", "etcd", figure("With 100,000 keys", 3)],
+      ["One member", "BullMQ", figure("One member", 4)],
+      ["Three members", "BullMQ", figure("Three members", 4)],
+      ["PostgreSQL", "graphile-worker", figure("PostgreSQL", 4)],
+      ["Three members", "BullMQ", figure("Tasks processed", 3)],
+      ["PostgreSQL", "graphile-worker", backlog(3)],
+      ["PostgreSQL", "graphile-worker with batching", backlog(4)],
+      ["One member", "Restate", figure("Rate of five-step workflows, 64 callers", 1)],
+      ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, 64 callers", 2)],
+      ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, one caller", 2)],
+      ["Three members", "`redlock`", figure("The same, three members", 3)],
+    ],
+  );
 });
+
+/** Returns the cells of every table row. */
+function rowsOf(page: string): string[][] {
+  return Array.from(page.matchAll(/^\|(.*)\|$/gm), ([, row]) => row.split("|").map((cell) => cell.trim()));
+}
 
 function withoutCode(page: string): string {
   return page.replace(/```[\s\S]*?```/g, "").replace(/`[^`\n]*`/g, "");
