@@ -25,7 +25,7 @@ test("stack traces keep their names, while variables and private fields lose the
     }
     run() { return this.#tick(); }
   }`);
-  assert.doesNotMatch(code, /longField|longParameter|\t/);
+  assert.doesNotMatch(code, /longField|longParameter/);
   const Worker = await evaluate(code);
   assert.deepEqual(Object.getOwnPropertyNames(Worker.prototype), ["constructor", "run"]);
   assert.match(

@@ -7,7 +7,7 @@ const { parseSync, Visitor } = requireTool("rolldown/utils");
 /** Stands in for the `#` of private methods while the minifier runs, because it would shorten their names. */
 const PRIVATE_MARK = "__private__";
 
-/** A bundler plugin that shortens the names of local variables and private fields, and removes indentation. */
+/** A bundler plugin that shortens the names of local variables and private fields. */
 export function compactChunks() {
   return {
     name: "compact-chunks",
@@ -19,7 +19,8 @@ export function compactChunks() {
     renderChunk: markPrivateMethods,
     generateBundle(_options, chunks) {
       for (const chunk of Object.values(chunks)) {
-        chunk.code = withoutIndentation(chunk.code.replaceAll(PRIVATE_MARK, "#"));
+        chunk.code = chunk.code.replaceAll(PRIVATE_MARK, "#");
+        parse(chunk.code);
       }
     },
   };
@@ -39,18 +40,6 @@ function markPrivateMethods(code) {
   }).visit(parse(code).program);
   const starts = new Set(uses.filter(({ name }) => methods.has(name)).map(({ start }) => start));
   return code.replaceAll("#", (sign, offset) => (starts.has(offset) ? PRIVATE_MARK : sign));
-}
-
-/** Template literals keep theirs, because it is part of their value. */
-function withoutIndentation(code) {
-  const templates = [];
-  new Visitor({
-    TemplateElement: (node) => {
-      if (node.value.raw.includes("\n\t")) templates.push(node);
-    },
-  }).visit(parse(code).program);
-  const isInTemplate = (offset) => templates.some(({ start, end }) => start <= offset && offset < end);
-  return code.replaceAll(/\n\t+/g, (text, offset) => (isInTemplate(offset) ? text : "\n"));
 }
 
 /** The semantic errors include a short private name that equals the name of a method. */
