@@ -3,6 +3,7 @@ import { marked, matches, suiteOf } from "../tests/suites.mjs";
 import { OUTSIDE_GATE } from "./outside-gate.mjs";
 
 const inFolder = (folder, names) => names.map((name) => `${folder}/${name}.test.ts`);
+const integration = (folder, names) => names.map((name) => `${folder}/${name}.integration.test.ts`);
 
 /** The stages and files that test the main promise of each backend in the README's table, on its real server. */
 export const BACKENDS = {
@@ -22,6 +23,21 @@ export const BACKENDS = {
   S3: ["test/backends/s3/s3.test.ts"],
 };
 
+/** Files that are named `*.integration`, but take at most 4 CPU seconds. */
+const CHEAP = [
+  "scripts/npm-scripts.integration.test.mjs",
+  ...integration("src/cli", ["backup/incomplete", "backup/snapshot-restore", "etcd-snapshot/bolt", "replace-file"]),
+  ...integration("src/client", ["api/many-schedules", "placement/balance/overload"]),
+  ...integration("src/client/connection", ["grpc/grpc-dialler", "secret"]),
+  ...integration("src", ["server/member/access/bcrypt", "simulator/cluster/starved-members"]),
+  ...integration("test", ["dashboard/frameworks", "http/handler-reasons", "storage/incidental-files"]),
+  ...integration("test/discovery", ["overload", "wrapped-fetch"]),
+  ...integration("test/e2e", ["cli-output", "cli-permissions"]),
+  ...inFolder("test/transport", ["integration.encryption", "source-check.integration"]),
+  ...integration("test/work", ["fleet-overload", "only-attempt-warning", "task-filter", "unique"]),
+  "test/work/steps/expired-children-of-0.5.integration.test.ts",
+];
+
 /** The gate fails without these stages and files. A file in this list runs there even if it is named `*.integration`. */
 const REQUIRED = [
   ...Object.values(BACKENDS).flat(),
@@ -40,6 +56,10 @@ const REQUIRED = [
   "test/conformance/readable-keys.slow.test.ts",
   // The check of a deploy against exported histories.
   "test/replay/replay.integration.test.ts",
+  // Moves and their seals, backups, repairs and the rotation of credentials.
+  ...inFolder("test/operations", ["moving/interrupted", "smoke"]),
+  "test/backends/postgres/seal.integration.test.ts",
+  ...CHEAP,
 ];
 
 /** A test is in the gate unless it is a soak test, `OUTSIDE_GATE` lists it, or one of these globs matches it. */
