@@ -1,0 +1,104 @@
+/** Runs the transactions of one seed in virtual time, and compares what they reported with what the services stored. */
+import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
+import { seeded } from "../../support/seeded.ts";
+import { type Call, diceOf, FAULTS, type Fault, type Library, type Plan, planTransaction, SERVICES } from "./plan.ts";
+import { database, store } from "./resources.ts";
+import { SECRET, Service } from "./service.ts";
+import { virtualGlobals } from "./virtual-globals.ts";
+
+const TRANSACTIONS = 8;
+/** Longer than the proxy holds a copy of a request. */
+const QUIET_MS = 25_000;
+const RECOVERY_MS = 60_000;
+/** Longer than a handler keeps an idle branch. */
+const IDLE_MS = 120_000;
+
+export interface Setup {
+  readonly coordinator: Library;
+  readonly handlers: Library;
+  readonly faults?: readonly Fault[];
+  readonly maxInstances?: number;
+}
+
+interface Result extends Plan {
+  readonly name: string;
+  /** `committed`, or the error's code. */
+  readonly outcome: string;
+  readonly succeeded: readonly Call[];
+}
+
+export async function runSeed(seed: number, { coordinator, handlers, faults = FAULTS, maxInstances = 3 }: Setup) {
+  const world = new MemoryWorld(seed);
+  const dice = diceOf(seed, faults);
+  const { clock } = world.client().store;
+  using _globals = virtualGlobals(clock, seeded(~seed));
+  const trace: string[] = [];
+  const log = (line: string): void => void trace.push(`${Math.floor(clock.now())} ${line}`);
+  const sleep = (ms: number) => new Promise<void>((resolve) => clock.after(ms, resolve));
+
+  const plans = Array.from({ length: TRANSACTIONS }, (_, number) => planTransaction(number, dice));
+  const services: Service[] = [];
+  const participants = SERVICES.map((name) => {
+    const resource = dice.pick([database, database, store])(name, world, dice);
+    const service = new Service({ world, dice, handlers, sleep, log }, resource, 1 + dice.below(maxInstances));
+    services.push(service);
+    const options = { secret: SECRET, fetch: service.fetch, attemptTimeoutMs: 1_000 };
+    return coordinator.httpParticipant(name, `http://${name}.invalid`, options);
+  });
+  const q = new coordinator.Quorate(world.client().store, dice.pick([{}, { defaults: "0.7" }]));
+
+  async function transact(plan: Plan): Promise<Result> {
+    await sleep(plan.startMs);
+    const succeeded: Call[] = [];
+    let name = "";
+    const work = async (tx): Promise<void> => {
+      name = tx.name;
+      const send = async (call: Call): Promise<void> => {
+        const handle = tx.on(participants.find((participant) => participant.name === call.service));
+        try {
+          await handle.call(call.path, call.row, { timeoutMs: call.timeoutMs });
+          succeeded.push(call);
+        } catch (error) {
+          if (!call.isCaught) throw error;
+        }
+      };
+      if (plan.isConcurrent) await Promise.all(plan.calls.map(send));
+      else for (const call of plan.calls) await send(call);
+    };
+    const error = await q.transaction(work, { protocol: plan.protocol }).catch((thrown) => thrown);
+    log(`${name}: ${error?.message ?? "committed"}`);
+    return { ...plan, name, succeeded, outcome: error === undefined ? "committed" : error.code };
+  }
+
+  const results = await world.runUntil(Promise.all(plans.map(transact)));
+  dice.stopFaults();
+  const all = (what: "rows" | "inDoubt" | "open") => services.flatMap(({ resource }) => resource[what]());
+  await world.advance(QUIET_MS);
+  for (let ms = 0; ms < RECOVERY_MS && all("inDoubt").length > 0; ms += 1_000) await world.advance(1_000);
+  await world.runUntil(q.close());
+  await world.advance(IDLE_MS);
+
+  const violations = [
+    ...results.flatMap((result) => violationsOf(result, all("rows"))),
+    ...all("inDoubt").map((name) => `in doubt: ${name}`),
+    ...all("open").map((name) => `never rolled back: ${name}`),
+  ];
+  const requests = services.reduce((sum, service) => sum + service.requests, 0);
+  return { results, violations, requests, trace, injected: dice.injected };
+}
+
+/** A call that failed may still have run, so a commit may contain its row. */
+function violationsOf({ name, protocol, outcome, calls, succeeded }: Result, rows: readonly string[]): string[] {
+  const stored = rows.filter((row) => calls.some((call) => call.row === row));
+  const expected = succeeded.filter(({ path }) => path === "insert").map(({ row }) => row);
+  const isWhole = expected.every((row) => stored.includes(row));
+  const checks = {
+    "half commit": stored.length > 0 && !isWhole,
+    "repeated call": new Set(stored).size < stored.length,
+    "false commit": outcome === "committed" && stored.length === 0 && !isWhole,
+    "false abort": outcome === "TRANSACTION_ABORTED" && stored.length > 0,
+    "unexpected error": !["committed", "TRANSACTION_ABORTED", "OUTCOME_UNKNOWN"].includes(outcome),
+  };
+  const facts = `${name} (${protocol}) reported ${outcome}, inserted [${expected.join()}] and stored [${stored.join()}]`;
+  return Object.entries(checks).flatMap(([kind, isViolated]) => (isViolated ? [`${kind}: ${facts}`] : []));
+}
