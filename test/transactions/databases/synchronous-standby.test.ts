@@ -182,7 +182,9 @@ describe("PostgreSQL with a synchronous standby", { skip: missing(POSTGRES), tim
         dialect: "postgres",
         async transaction(work) {
           await client.query("begin");
-          return await work(client).finally(() => client.query("commit"));
+          const result = await work(client);
+          await client.query("commit");
+          return result;
         },
         async query(tx, text, values) {
           const { rows, rowCount } = await tx.query(text, [...values]);
