@@ -9,7 +9,7 @@ import type { Dice, Library } from "./plan.ts";
 
 export interface Resource {
   /** Connects one instance. `disconnect` is called when its process dies. */
-  connect(client: MemoryClient, library: Library): { participant: Participant<object>; disconnect(): void };
+  connect(client: MemoryClient, library: Library): { participant: Participant<object>; disconnect: () => void };
   insert(handle: object, row: string): Promise<unknown>;
   rows(): string[];
   inDoubt(): string[];
