@@ -10,6 +10,8 @@ import { failingSteps } from "./scenarios/failing-steps.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
+import { limitedRetries } from "./scenarios/limited-retries.ts";
+import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
@@ -42,7 +44,9 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "kept-steps": keptSteps,
   "late-outcome": lateOutcome,
   replicas,
+  "replica-hints": replicaHints,
   ...versionedDefaults,
+  ...limitedRetries,
   ...deploys,
   ...workOptions,
   ...work,

@@ -12,10 +12,12 @@ import { cpSync, existsSync, globSync, mkdirSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path";
 import type { Pool } from "pg";
 import type { Quorate } from "../../src/index.ts";
+import { quorate } from "../e2e/command.ts";
 import { PostgresServer } from "../support/postgres-server.ts";
 import { type Contents, READER, ROOT, type Run, readHistory, readKeys, SCENARIOS } from "./contents.ts";
 import { crashWithInboxRows, dump } from "./postgres.ts";
 import { checkOut, ENGINES, FIXTURES, importEntryPoint, temporaryDirectory } from "./releases.ts";
+import { limitedRetries } from "./scenarios/limited-retries.ts";
 import type { Api } from "./scenarios/scenario.ts";
 import { Server } from "./server.ts";
 import { recordSurface } from "./surface.ts";
@@ -39,11 +41,15 @@ Error.stackTraceLimit = 0;
 const checkout = given === undefined ? checkOut(commit) : resolve(given);
 const api = await importEntryPoint<Api>(checkout, ".");
 const load = (subpath) => importEntryPoint(checkout, subpath);
+// A later import could block the event loop for longer than a session lasts.
+await Promise.all(["./testing", "./replica"].map(load));
 const output = temporaryDirectory();
 
 for (const engine of ENGINES) await recordMember(engine);
 await recordEmbedded();
 await recordPostgres();
+await recordSealedDirectory();
+await recordSealedSchema();
 await recordMigrations();
 await recordSaved("backup", ["backup"], "backup.jsonl");
 await recordSaved("snapshot-file", ["snapshot", "save"], "snapshot.db");
@@ -106,6 +112,33 @@ async function recordPostgres(): Promise<void> {
   pack("postgres", directory, contents);
 }
 
+async function recordSealedDirectory(): Promise<void> {
+  const directory = temporaryDirectory();
+  const dataDir = join(directory, "data");
+  pack("sealed", directory, await writeAndMove(await api.start({ ...CLIENT, dataDir }), dataDir));
+}
+
+async function recordSealedSchema(): Promise<void> {
+  const directory = temporaryDirectory();
+  await using stack = new AsyncDisposableStack();
+  const server = stack.adopt(await PostgresServer.start(), (started) => started.stop());
+  const q = await (await load("./postgres")).connect(server.connectionString, CLIENT);
+  const contents = await writeAndMove(q, server.connectionString);
+  await dump(server, join(directory, "dump.sql"));
+  pack("sealed-postgres", directory, contents);
+}
+
+/** Leaves a few unfinished workflows in a store, and seals it by moving it. */
+async function writeAndMove(q: Quorate, store: string): Promise<Contents> {
+  const compactedAt = await compact(q);
+  const contents = await readContents(q, await writeScenarios(q, "sealed", undefined, limitedRetries), compactedAt);
+  await q.close();
+  const args = ["move", "--from", store, "--to", join(temporaryDirectory(), "target")];
+  const { code, stderr } = await quorate(args, { bin: join(checkout, "bin", "quorate") });
+  assert.equal(code, 0, stderr);
+  return contents;
+}
+
 /** Writes the text of each PostgreSQL migration, and their checksums in the format of `sha256sum`. */
 async function recordMigrations(): Promise<void> {
   const loadSql = (file: string) => import(join(checkout, "src/client/backends/postgres/sql", file));
@@ -165,9 +198,9 @@ async function compact(q: Quorate): Promise<number> {
   return revision;
 }
 
-async function writeScenarios(q: Quorate, prefix: string, pool?: Pool): Promise<Run[]> {
+async function writeScenarios(q: Quorate, prefix: string, pool?: Pool, scenarios = SCENARIOS): Promise<Run[]> {
   const runs: Run[] = [];
-  for (const [scenario, steps] of Object.entries(SCENARIOS)) {
+  for (const [scenario, steps] of Object.entries(scenarios)) {
     if (steps.needsPostgres === true && pool === undefined) continue;
     const name = `${prefix}-${scenario}`;
     runs.push({ scenario, name, saved: (await steps.write({ api, load, q, name, pool })) ?? "" });
