@@ -8,6 +8,7 @@ const OUT_OF_SCOPE = [
   /^src\/simulator\/(cluster|virtual)\//,
   /^test\/(examples|fuzz|mutation|release|support)\//,
   /^test\/simulation\/(?!partition-latency)/,
+  /^test\/replica\/simulation\//,
   // These install the repository's HEAD, and expect the version of their own checkout.
   /^test\/frameworks\/(git-install|package-managers)\./,
   // Tests of pages of the manual. `flag-defaults.test.ts` compares the defaults in the configuration reference.

@@ -24,33 +24,9 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
-    unpromised:
-      "The tests use files of the release's own checkout: its reference lacks a new warning, and a bug that is planted " +
-      "in its sources does not reach the current code. They pass unchanged in the working tree.",
+    unpromised: "The test reads the reference in the release's own checkout, which lacks a new warning.",
     tests: {
       "8c514f1:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
-      "8c514f1:test/replica/simulation/listing.test.ts": ["a link that trusts the listing does not"],
-      "8c514f1:test/replica/simulation/swarm.slow.test.ts": [
-        "processes that are cloned with their memory lose writes, but the sites agree",
-      ],
-    },
-  },
-  {
-    unpromised:
-      "Each test searches hundreds of seeds for a bug that it plants in the sources of the release, which the current " +
-      "code does not load. They pass unchanged in the working tree.",
-    spins: true,
-    tests: {
-      "8c514f1:test/replica/simulation/swarm.slow.test.ts": [
-        'site-name-as-writer violates "no write is lost"',
-        'stored-random-id violates "no write is lost"',
-        'trusting-stored-numbers violates "no write is lost"',
-        'no-full-comparison violates "sites agree"',
-        'purging-tombstones violates "no replaced value returns"',
-        'own-writes-unconfirmed violates "caught up means copied"',
-        'reads-unconfirmed violates "caught up means copied"',
-        'records-watch-unconfirmed violates "caught up means copied"',
-      ],
     },
   },
   {
