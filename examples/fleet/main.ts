@@ -25,10 +25,10 @@ const files = (await readdir(folder)).sort().map((name) => join(folder, name));
 const workers: ChildProcess[] = [];
 for (let at = 0; at < 3; at++) {
   const words = [path("../../bin/quorate"), "worker", path("words.ts"), "--ttl", "2s", "--endpoints", endpoints];
-  workers.push(spawn(process.execPath, [...words, "--defaults", "0.7"], { stdio: ["ignore", "ignore", "inherit"] }));
+  workers.push(spawn(process.execPath, [...words, "--defaults", "0.8"], { stdio: ["ignore", "ignore", "inherit"] }));
 }
 
-await using q = await connect(endpoints, { defaults: "0.7" });
+await using q = await connect(endpoints, { defaults: "0.8" });
 const count = q.tasks.type<string, Record<string, number>>("fleet/count");
 const run = `run ${Date.now()}`;
 const parts = await Promise.all(files.map((file, at) => count.submit(file, { id: `${run}/${at}` })));

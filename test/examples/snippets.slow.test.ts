@@ -22,7 +22,7 @@ const project = createProject();
 const endpoints = await freeUrl();
 const server = await start({ dataDir: join(project, "data"), listenClientUrls: [endpoints] });
 process.env["QUORATE_ENDPOINTS"] = endpoints;
-const GLOBALS = `globalThis.endpoints = "${endpoints}"; globalThis.q = await (await import("quorate")).connect("${endpoints}", { defaults: "0.7" });`;
+const GLOBALS = `globalThis.endpoints = "${endpoints}"; globalThis.q = await (await import("quorate")).connect("${endpoints}", { defaults: "0.8" });`;
 
 after(async () => {
   process.chdir(root);
@@ -37,7 +37,7 @@ async function runInChild(file: string, code: string): Promise<string> {
 }
 
 async function runHere(file: string, code: string): Promise<string> {
-  await using q = await connect(endpoints, { defaults: "0.7" });
+  await using q = await connect(endpoints, { defaults: "0.8" });
   let printed = "";
   const log = (...values: unknown[]): void => {
     printed += `${format(...values)}\n`;

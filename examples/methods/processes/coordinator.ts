@@ -4,9 +4,9 @@ import { ready } from "../support/demo.ts";
 
 const [protocol, key = "", euUrl = "", usUrl = "", asiaUrl = ""] = process.argv.slice(2);
 const [eu, us, asia] = await Promise.all([
-  connect(euUrl, { defaults: "0.7" }),
-  connect(usUrl, { defaults: "0.7" }),
-  connect(asiaUrl, { defaults: "0.7" }),
+  connect(euUrl, { defaults: "0.8" }),
+  connect(usUrl, { defaults: "0.8" }),
+  connect(asiaUrl, { defaults: "0.8" }),
 ]);
 
 for (const participant of [storeParticipant("us", us.kv), storeParticipant("asia", asia.kv)]) {

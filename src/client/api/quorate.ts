@@ -70,7 +70,7 @@ import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../work/wor
 
 /** Options shared by all features of a `Quorate` client. */
 export interface QuorateOptions {
-  /** Turns on the options that this release recommends. An explicit option wins. Give `"0.7"` in a new program. */
+  /** Turns on the options that this release recommends. An explicit option wins. Give `"0.8"` in a new program. */
   readonly defaults?: DefaultsVersion;
   /** TTL of the client's shared session, in ms. Default 10 s. */
   readonly sessionTtlMs?: number;

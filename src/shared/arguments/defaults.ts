@@ -6,7 +6,7 @@ import type { Rule } from "./check.ts";
 import * as is from "./rules.ts";
 
 /** The release whose recommended options apply. `"0.5"` is the same as giving none. */
-export type DefaultsVersion = "0.5" | "0.6" | "0.7";
+export type DefaultsVersion = "0.5" | "0.6" | "0.7" | "0.8";
 
 /** The kinds of option objects. */
 export type DefaultsSection = "client" | "task" | "cancel" | "saga" | "mysql" | "balancer" | "caller" | "checkWorkflow";
@@ -39,6 +39,10 @@ export const DEFAULTS: Readonly<Record<DefaultsVersion, Partial<Record<DefaultsS
     ...OF_0_6,
     // `localBackoffMs` is the default `baseMs` of a retry policy.
     task: { ...OF_0_6.task, steps: { ...OF_0_6.task.steps, localBackoffMs: 1_000, retryWithinLimits: true } },
+  },
+  "0.8": {
+    ...OF_0_6,
+    task: { ...OF_0_6.task, steps: { ...OF_0_6.task.steps, retryWithinLimits: true } },
   },
 };
 
