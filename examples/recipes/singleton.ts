@@ -2,25 +2,7 @@ import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
 import { setTimeout as pause } from "node:timers/promises";
-import { connect, type Leadership, type Quorate, QuorateError } from "quorate";
-
-/** Runs `work` whenever this instance is the leader, until `signal` aborts. */
-async function whileLeading(
-  q: Quorate,
-  name: string,
-  work: (leadership: Leadership) => Promise<void>,
-  signal: AbortSignal,
-): Promise<void> {
-  while (!signal.aborted) {
-    try {
-      await q.election(name).run(work, "", { signal });
-    } catch (error) {
-      // Campaign again after a Quorate error, such as lost leadership. Rethrow application errors.
-      if (!(error instanceof QuorateError)) throw error;
-      if (!signal.aborted) await pause(1_000, undefined, { signal }).catch(() => undefined);
-    }
-  }
-}
+import { connect, type Leadership } from "quorate";
 
 interface Instance {
   readonly url: string;
@@ -36,16 +18,14 @@ async function serve(): Promise<Instance> {
     response.statusCode = leadership?.held === true ? 200 : 503;
     response.end();
   }).listen(0);
-  const working = whileLeading(
-    q,
-    "feed",
-    async (won) => {
+  const working = q.election("feed").keepLeading(
+    async (won, signal) => {
       leadership = won;
-      const either = AbortSignal.any([won.signal, stopping.signal]);
-      // Your work goes here. Pass `either` to every call, and guard or fence every write.
-      if (!either.aborted) await once(either, "abort");
+      // Your work goes here, and runs again in each term. Pass `signal` to every call, and guard or fence every write.
+      await once(signal, "abort");
     },
-    stopping.signal,
+    "",
+    { signal: stopping.signal, retryOnOutage: true },
   );
   return {
     url: `http://127.0.0.1:${(server.address() as AddressInfo).port}`,

@@ -7,6 +7,7 @@ import { DEFAULTS } from "../../src/shared/arguments/defaults.ts";
 /** The files that declare the options of each section. The first has them all. */
 const SOURCES = {
   client: ["client/api/quorate.ts"],
+  keepLeading: ["client/coordination/keep-leading.ts"],
   task: ["client/work/tasks/store/options.ts"],
   steps: ["client/work/tasks/store/step-defaults.ts", "client/work/tasks/steps/workflow-context.ts"],
   cancel: ["client/work/tasks/changes/cancel-descendants.ts"],
@@ -53,5 +54,13 @@ test("0.7 changes only how a step waits between attempts", () => {
   assert.deepEqual(
     changed.map(([option]) => option),
     ["steps.localBackoffMs", "steps.retryWithinLimits"],
+  );
+});
+
+test("0.8 changes only where a step waits, and what an outage does to a leader", () => {
+  const changed = [...changes].filter(([, versions]) => versions.some(([version]) => version === "0.8"));
+  assert.deepEqual(
+    changed.map(([option]) => option),
+    ["steps.localBackoffMs", "keepLeading.retryOnOutage"],
   );
 });

@@ -148,6 +148,7 @@ export class Quorate implements AsyncDisposable {
   readonly #callbacks: HolderCallbacks;
   readonly #session: SharedSession;
   readonly #writers: SharedSession;
+  readonly #defaults: DefaultsVersion | undefined;
 
   constructor(store: Store, options: QuorateOptions = {}) {
     is.store(store, "Quorate", "store");
@@ -155,6 +156,7 @@ export class Quorate implements AsyncDisposable {
     options = withDefaults(options.defaults, "client", options);
     const { defaults, sessionTtlMs, defaultTimeoutMs, outageTimeoutMs, transactions, logger } = options;
     this.store = store;
+    this.#defaults = defaults;
     setDefaultTimeout(store, defaultTimeoutMs, outageTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
     this.kv = Kv.on(store);
@@ -198,12 +200,12 @@ export class Quorate implements AsyncDisposable {
 
   /** Returns a leader election in which candidates lead in order of arrival. */
   election(name: string, options?: ElectionOptions): Election {
-    return new Election(this.#session, name, options);
+    return new Election(this.#session, name, options, this.#defaults);
   }
 
   /** Returns a leader election in which the candidate with the highest rank leads. */
   rankedElection(name: string, options?: RankedElectionOptions): RankedElection {
-    return new RankedElection(this.#session, name, options);
+    return new RankedElection(this.#session, name, options, this.#defaults);
   }
 
   /** Returns a membership group that tracks live processes. */

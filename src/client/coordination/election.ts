@@ -18,6 +18,7 @@
  */
 
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
+import type { DefaultsVersion } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
@@ -30,7 +31,7 @@ import { isAbsent, isCreatedAt, prefixRange } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { mismatch } from "./errors.ts";
 import { Hold, whileHeld } from "./hold.ts";
-import { keepLeading, type LeaderWork } from "./keep-leading.ts";
+import { type KeepLeadingOptions, keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { monitorOwnHolds } from "./own-holds.ts";
 import { type Contender, predecessorsOp, throwKeyLost, WaitQueue } from "./wait-queue.ts";
@@ -90,6 +91,7 @@ export class Leadership extends Hold {
 export class Election {
   readonly name: string;
   readonly #source: SessionSource;
+  readonly #defaults: DefaultsVersion | undefined;
   readonly #waitQueue: WaitQueue;
   /**
    * Transaction conditions that hold if no ranked election (`ranked-election.ts`) uses this name. Ranked candidates do
@@ -98,11 +100,12 @@ export class Election {
   readonly #noRankedCandidates: readonly Compare[];
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name is invalid */
-  constructor(source: SessionSource, name: string, options: ElectionOptions = {}) {
+  constructor(source: SessionSource, name: string, options: ElectionOptions = {}, defaults?: DefaultsVersion) {
     options = checkOptions("election", options, ELECTION);
     const { prefix } = options;
     const keys = prefixOf("election", name, prefix);
     this.name = name;
+    this.#defaults = defaults;
     this.#source = sessionSourceOf("election", source, options);
     this.#waitQueue = new WaitQueue(source.store, keys, describeNamed("election", name));
     this.#noRankedCandidates = prefix === undefined ? noRankedKeys(keys) : [];
@@ -150,8 +153,8 @@ export class Election {
    * signal aborts, the client closes, or `lead` returns without being interrupted. Rejects with `CLOSED` if an embedded
    * member fails.
    */
-  keepLeading(lead: LeaderWork<Leadership>, value?: string, options?: Pick<CallOptions, "signal">): Promise<void> {
-    return keepLeading(this.#source.store, (call) => this.campaign(value, call), lead, options);
+  keepLeading(lead: LeaderWork<Leadership>, value?: string, options?: KeepLeadingOptions): Promise<void> {
+    return keepLeading(this.#source.store, (call) => this.campaign(value, call), lead, options, this.#defaults);
   }
 
   /** Returns the current leader, or null if there is none. */

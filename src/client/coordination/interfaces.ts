@@ -5,14 +5,14 @@ import type { CallOptions, StoreState } from "../connection/store.ts";
 import type { Capabilities } from "./capabilities.ts";
 import type { CounterLayout, CounterOptions } from "./counter-options.ts";
 import type { HeldLock, HoldOptions } from "./held-lock.ts";
-import type { LeaderWork } from "./keep-leading.ts";
+import type { KeepLeadingOptions, LeaderWork } from "./keep-leading.ts";
 import type { RateLimiterOptions } from "./rate-limiter.ts";
 import type { AcquireOptions } from "./semaphore.ts";
 
 export type { LockHolder } from "../../errors.ts";
 export type { Capabilities, PrimitiveName } from "./capabilities.ts";
 export type { HeldLock, HoldOptions } from "./held-lock.ts";
-export type { LeaderWork } from "./keep-leading.ts";
+export type { KeepLeadingOptions, LeaderWork } from "./keep-leading.ts";
 
 /** The methods that locks, semaphores and both sides of a read-write lock share. */
 export interface Acquirable<Options extends CallOptions = HoldOptions> {
@@ -85,7 +85,7 @@ export interface DistributedElection {
    * Runs `lead` whenever this candidate is elected, and campaigns again after losing leadership. Resolves when the
    * signal aborts, the client closes, or `lead` returns without being interrupted.
    */
-  keepLeading(lead: LeaderWork<HeldLeadership>, value?: string, options?: Pick<CallOptions, "signal">): Promise<void>;
+  keepLeading(lead: LeaderWork<HeldLeadership>, value?: string, options?: KeepLeadingOptions): Promise<void>;
   /** Returns the current leader, or null if there is none. */
   leader(options?: CallOptions): Promise<ElectedLeader | null>;
   /** Yields the current leader, or null, and then changes of leader or value. Short-lived states may be skipped. */

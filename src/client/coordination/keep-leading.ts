@@ -1,7 +1,8 @@
 /** Implements the campaign loop of `keepLeading` for every kind of election and every backend. */
 import type { Clock, Random } from "../../environment.ts";
 import { isError } from "../../errors.ts";
-import { checkOptions } from "../../shared/arguments/check.ts";
+import { addedLater, checkOptions, type Spec } from "../../shared/arguments/check.ts";
+import { type DefaultsVersion, withDefaults } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -11,7 +12,7 @@ import { hasCode, isRetryable, OperationContext } from "../context/operation-con
 import { markHeldWork } from "../session/held-work.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { stateOf } from "./hold-state.ts";
-import { type FailedTerm, handleLeaderError } from "./leader-errors.ts";
+import { type FailedTerm, handleLeaderError, isOutageError, warnOfRetry } from "./leader-errors.ts";
 import { runAsHolder } from "./own-holds.ts";
 
 /**
@@ -19,6 +20,18 @@ import { runAsHolder } from "./own-holds.ts";
  * or the caller is stopping.
  */
 export type LeaderWork<L> = (leadership: L, signal: AbortSignal) => Promise<unknown>;
+
+/** Options for `keepLeading`. */
+export interface KeepLeadingOptions extends Pick<CallOptions, "signal"> {
+  /**
+   * If the callback throws Quorate's `UNAVAILABLE`, `TIMEOUT` or `OUTCOME_UNKNOWN` while it leads, warns, resigns and
+   * campaigns again after a backoff, so the callback can run again. Default false, with which the call rejects.
+   * From `defaults: "0.8"` on, the default is `true`.
+   */
+  readonly retryOnOutage?: boolean;
+}
+
+const KEEP_LEADING: Spec<KeepLeadingOptions> = { ...is.SIGNAL, retryOnOutage: addedLater(is.boolean) };
 
 type Term = HeldLock & { readonly challenged?: AbortSignal };
 
@@ -41,10 +54,13 @@ async function campaignLoop<L extends Term>(
   host: { readonly clock: Clock; readonly random: Random },
   campaign: (options: CallOptions) => Promise<L>,
   lead: LeaderWork<L>,
-  options: Pick<CallOptions, "signal"> | undefined,
+  options: KeepLeadingOptions | undefined,
+  defaults?: DefaultsVersion,
 ): Promise<void> {
   is.callback(lead, "election.keepLeading", "lead");
-  using ctx = new OperationContext(host.clock, checkOptions("election.keepLeading", options, is.SIGNAL));
+  const given = checkOptions("election.keepLeading", options, KEEP_LEADING);
+  const { retryOnOutage = false, ...call } = withDefaults(defaults, "keepLeading", given);
+  using ctx = new OperationContext(host.clock, call);
   const backoff = new Backoff(host.random, 100);
   // A handler that began before this call may be its caller, and must not wait for itself.
   const holdsEarlierWork = markHeldWork(host);
@@ -52,7 +68,6 @@ async function campaignLoop<L extends Term>(
     let leadership: L | null = null;
     try {
       leadership = await campaign({ signal: ctx.signal, timeoutMs: Number.POSITIVE_INFINITY });
-      backoff.reset();
     } catch (error) {
       if (hasCode(error, "CLOSED") && isMemberFailure(error)) throw error;
       if (ctx.isDone || hasCode(error, "CLOSED", "SESSION_CLOSED")) return;
@@ -62,7 +77,10 @@ async function campaignLoop<L extends Term>(
       const client = stateOf(leadership)?.client;
       const wasOpen = client?.open.reason === null;
       try {
-        if ((await runTerm(host.clock, leadership, lead, ctx.signal)) === "finished") return;
+        const outcome = await runTerm(host.clock, leadership, lead, ctx.signal, retryOnOutage);
+        if (outcome === "finished") return;
+        // Campaigns can succeed while the callback keeps failing, for example on another store.
+        if (outcome !== "failed") backoff.reset();
       } finally {
         // The code after `keepLeading` may free what the closing client's handlers still use.
         if (wasOpen && client.open.reason !== null && !holdsEarlierWork()) {
@@ -90,7 +108,8 @@ async function runTerm<L extends Term>(
   leadership: L,
   lead: LeaderWork<L>,
   stop: AbortSignal,
-): Promise<"finished" | "interrupted"> {
+  retryOnOutage: boolean,
+): Promise<"finished" | "interrupted" | "failed"> {
   let isLeftToClient = false;
   const resign = async (): Promise<void> => await leadership[Symbol.asyncDispose]();
   await using _term = { [Symbol.asyncDispose]: () => (isLeftToClient ? Promise.resolve() : resign()) };
@@ -118,7 +137,12 @@ async function runTerm<L extends Term>(
     }
     if (state() === "leading") return "finished";
   } catch (error) {
-    handleLeaderError(clock, { what, signal, state: state() }, error);
+    const term = { what, signal, state: state() };
+    if (retryOnOutage && term.state === "leading" && isOutageError(error)) {
+      warnOfRetry(clock, what, error);
+      return "failed";
+    }
+    handleLeaderError(clock, term, error);
   } finally {
     unsubscribe?.();
   }

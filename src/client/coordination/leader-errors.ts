@@ -33,6 +33,19 @@ export function handleLeaderError(clock: Clock, { what, signal, state }: FailedT
   );
 }
 
+/** Returns true for the errors that `retryOnOutage` covers. */
+export function isOutageError(error: unknown): boolean {
+  return hasCode(error, "UNAVAILABLE", "TIMEOUT", "OUTCOME_UNKNOWN");
+}
+
+export function warnOfRetry(clock: Clock, what: string, error: unknown): void {
+  logOf(clock).warn(
+    `keepLeading: the callback of ${what} failed, so the leader resigns and campaigns again: ${reasonOf(error)}; catch the error to keep the leadership, or give retryOnOutage: false to fail the call`,
+    "QUORATE_LEADER_ERROR",
+    { err: error },
+  );
+}
+
 function isKnownAbort(error: unknown, signal: AbortSignal): boolean {
   if (hasCode(error, "ABORTED", "CLOSED", "SESSION_CLOSED", "SESSION_LOST", "RELEASED", "HANDED_OVER")) return true;
   // The `CanceledError` of axios does not refer to the signal's reason.

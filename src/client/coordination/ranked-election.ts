@@ -25,6 +25,7 @@
  */
 
 import { checkOptions, nested, required, type Spec } from "../../shared/arguments/check.ts";
+import type { DefaultsVersion } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
@@ -38,7 +39,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import { CANDIDATES_PREFIX, LEADER_KEY, type Leader, observeLeader } from "./election.ts";
 import { evicted, handedOver, mismatch } from "./errors.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
-import { keepLeading, type LeaderWork } from "./keep-leading.ts";
+import { type KeepLeadingOptions, keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { monitorOwnHolds } from "./own-holds.ts";
 import { WaitQueue } from "./wait-queue.ts";
@@ -114,6 +115,7 @@ export class RankedLeadership extends Hold {
 export class RankedElection {
   readonly name: string;
   readonly #source: SessionSource;
+  readonly #defaults: DefaultsVersion | undefined;
   readonly #description: string;
   readonly #prefix: ByteString;
   readonly #candidates: WaitQueue;
@@ -126,10 +128,11 @@ export class RankedElection {
   readonly #noUnrankedCandidates: readonly Compare[];
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `handOverMs` is invalid */
-  constructor(source: SessionSource, name: string, options: RankedElectionOptions = {}) {
+  constructor(source: SessionSource, name: string, options: RankedElectionOptions = {}, defaults?: DefaultsVersion) {
     options = checkOptions("rankedElection", options, RANKED_ELECTION);
     const { handOverMs = DEFAULT_HAND_OVER_MS } = options;
     this.name = name;
+    this.#defaults = defaults;
     this.#source = sessionSourceOf("rankedElection", source, options);
     this.#description = describeNamed("election", name);
     this.#prefix = namePrefix("election", name);
@@ -163,12 +166,8 @@ export class RankedElection {
    * Runs `lead` whenever this candidate is elected, and campaigns again after losing leadership. Resolves when the
    * signal aborts, the client closes, or `lead` returns without being interrupted.
    */
-  keepLeading(
-    lead: LeaderWork<RankedLeadership>,
-    candidacy: Candidacy,
-    options?: Pick<CallOptions, "signal">,
-  ): Promise<void> {
-    return keepLeading(this.#source.store, (call) => this.campaign(candidacy, call), lead, options);
+  keepLeading(lead: LeaderWork<RankedLeadership>, candidacy: Candidacy, options?: KeepLeadingOptions): Promise<void> {
+    return keepLeading(this.#source.store, (call) => this.campaign(candidacy, call), lead, options, this.#defaults);
   }
 
   /** Returns the current leader, or null if there is none. */

@@ -7,7 +7,7 @@ import type { CallOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { whileHeld } from "../coordination/hold.ts";
 import type { DistributedElection, ElectedLeader, HeldLeadership } from "../coordination/interfaces.ts";
-import { keepLeading, type LeaderWork } from "../coordination/keep-leading.ts";
+import { type KeepLeadingOptions, keepLeading, type LeaderWork } from "../coordination/keep-leading.ts";
 import { monitorOwnHolds } from "../coordination/own-holds.ts";
 import { describeNamed } from "../kv/names.ts";
 import { type Acquisition, contend, type Granted } from "./acquisition.ts";
@@ -120,7 +120,7 @@ export class BackendElection implements DistributedElection {
     return await whileHeld(await this.campaign(value, options), lead);
   }
 
-  keepLeading(lead: LeaderWork<HeldLeadership>, value?: string, options?: Pick<CallOptions, "signal">): Promise<void> {
+  keepLeading(lead: LeaderWork<HeldLeadership>, value?: string, options?: KeepLeadingOptions): Promise<void> {
     const activity = new Activity(this.#runtime.progress, this.#description, "longRunning");
     return keepLeading(this.#runtime, (call) => this.#campaign(value, call, activity), lead, options);
   }

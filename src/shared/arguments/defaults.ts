@@ -9,7 +9,16 @@ import * as is from "./rules.ts";
 export type DefaultsVersion = "0.5" | "0.6" | "0.7" | "0.8";
 
 /** The kinds of option objects. */
-export type DefaultsSection = "client" | "task" | "cancel" | "saga" | "mysql" | "balancer" | "caller" | "checkWorkflow";
+export type DefaultsSection =
+  | "client"
+  | "keepLeading"
+  | "task"
+  | "cancel"
+  | "saga"
+  | "mysql"
+  | "balancer"
+  | "caller"
+  | "checkWorkflow";
 
 type Values = Readonly<Record<string, unknown>>;
 
@@ -43,6 +52,7 @@ export const DEFAULTS: Readonly<Record<DefaultsVersion, Partial<Record<DefaultsS
   "0.8": {
     ...OF_0_6,
     task: { ...OF_0_6.task, steps: { ...OF_0_6.task.steps, retryWithinLimits: true } },
+    keepLeading: { retryOnOutage: true },
   },
 };
 

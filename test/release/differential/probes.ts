@@ -120,6 +120,8 @@ const COORDINATION: readonly Probe[] = [
       await q.rankedElection("e").campaign({ number: 1, value }), (await q.rankedElection("e").leader())?.value
     ),
   ],
+  [flag, ({ q }, retryOnOutage) => q.election("e").keepLeading(async () => 1, "a", { retryOnOutage })],
+  [flag, ({ q }, retryOnOutage) => q.rankedElection("e").keepLeading(async () => 1, { number: 1 }, { retryOnOutage })],
   [short, async ({ q }, handOverMs) => void (await q.rankedElection("e", { handOverMs }).campaign({ number: 1 }))],
   [text, async ({ q }, name) => (await q.group("g").join(name ?? "a"), q.kv.count({ prefix: "group/" }))],
   [noOptions, ({ q }, options) => q.counter("c", options).add()],

@@ -27,6 +27,7 @@ export interface TaskStepDefaults {
    * runs other tasks meanwhile. Default: 0, with which a backoff of more than a second suspends the task.
    * From `defaults: "0.6"` on, the default is `300000`.
    * From `defaults: "0.7"` on, the default is `1000`.
+   * From `defaults: "0.8"` on, the default is `300000`.
    */
   readonly localBackoffMs?: number;
   /**
