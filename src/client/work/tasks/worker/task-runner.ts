@@ -23,6 +23,7 @@ import { isCipherError } from "../store/task-cipher.ts";
 import { Attempt, Continuation, type Handler } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { decryptionErrorOf } from "./decryption-check.ts";
+import { KeyWaits } from "./key-waits.ts";
 import type { Resumer } from "./resumer.ts";
 import { type Outcome, settlementOf } from "./settlement.ts";
 import { IdleHandlers, recordReturn } from "./stalls.ts";
@@ -36,10 +37,6 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
  * would move a start out of the rate window that has counted it.
  */
 const MAX_SINGLE_STARTS = 4;
-/** How often a task that keeps its slot looks for capacity in its key's rate window. */
-const RATE_RECHECK_MS = 1_000;
-/** An overdue retry of a step looks less often, because an outage can leave one for every key. */
-const MAX_RETRY_RECHECK_MS = 30_000;
 /** How often a resumed task checks whether the locks of its previous run are released. */
 const HOLDS_RECHECK_MS = 500;
 
@@ -64,6 +61,7 @@ export class TaskRunner {
   readonly asyncScope: ScopeUser;
   readonly #startTimes: StartTimes;
   readonly #idleHandlers: IdleHandlers;
+  readonly #keyWaits: KeyWaits;
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
@@ -78,6 +76,7 @@ export class TaskRunner {
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
+    this.#keyWaits = new KeyWaits(parts);
     this.asyncScope = new ScopeUser(parts.typeContext.store.clock);
     this.#settler = settler;
     this.#prefetch = prefetch;
@@ -130,6 +129,7 @@ export class TaskRunner {
 
   close(): void {
     this.#starts.close();
+    this.#keyWaits.close();
     this.#idleHandlers.close();
   }
 
@@ -305,17 +305,14 @@ export class TaskRunner {
   /** Ends the claim of a task whose start its key's limits have denied. */
   async #waitForKey(task: ClaimedTask): Promise<void> {
     const { delivery, retryDueAt } = task;
-    if (task.keepsSlot && delivery.hasRunBefore)
-      return await task.release({ type: "snooze", delayMs: RATE_RECHECK_MS });
+    if (task.keepsSlot && delivery.hasRunBefore) return await this.#keyWaits.delay(task);
     // With several slots, newly admitted tasks would use each rate window before the retry looks again.
     const hasOnlySlot =
       this.#parts.overrides.limitsOf(delivery.value.key).concurrency === 1 &&
       !this.#starts.exceedsConcurrency(delivery);
     if (retryDueAt === undefined || !hasOnlySlot) return await task.release({ type: "defer" });
     await this.#unavailable.refundToType(task, null);
-    const overdueMs = this.#parts.typeContext.store.clock.wallClock() - retryDueAt;
-    const delayMs = Math.min(MAX_RETRY_RECHECK_MS, Math.max(RATE_RECHECK_MS, Math.round(overdueMs / 10)));
-    await task.release({ type: "snooze", delayMs, keepsSlot: true });
+    await this.#keyWaits.delay(task, this.#parts.typeContext.store.clock.wallClock() - retryDueAt);
   }
 
   /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */

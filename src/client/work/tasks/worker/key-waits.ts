@@ -1,0 +1,103 @@
+/**
+ * Delays tasks that keep their key's slot while the key is paused or its rate window is full. They cannot wait in the
+ * key's backlog, where another task could overtake them.
+ *
+ * Each return to a worker costs several commits, so the delay is long, and this worker ends it as soon as its copy of the
+ * limits allows a start. If the worker stops first, the task returns when it is due, like any delayed task.
+ */
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { batchesOf } from "../../bulk.ts";
+import { countOf } from "../limits/rate-window.ts";
+import type { Change } from "../state/events.ts";
+import { encodeLimitKey } from "../state/keys.ts";
+import type { StoredTask } from "../state/stage.ts";
+import { CheckLoop } from "../store/check-loop.ts";
+import { changeOf, changeTasks } from "../store/stored-task.ts";
+import type { ClaimedTask } from "./claimed-task.ts";
+import type { TaskWorkerParts } from "./worker-parts.ts";
+
+const MIN_DELAY_MS = 1_000;
+const MAX_DELAY_MS = 30_000;
+/** Keeps the tasks of keys that were paused together from returning together. */
+const JITTER_MS = 10_000;
+/** How often the worker looks at its copy of the limits, which takes no request. */
+const CHECK_INTERVAL_MS = 500;
+/** Further tasks return only when they are due. */
+const MAX_WAITS = 20_000;
+/** Waking reads the tasks' messages, which can be large. */
+const WAKE_BATCH_SIZE = 16;
+
+interface Wait {
+  readonly limitKey: ByteString;
+  readonly messageId: string;
+  /** Bounds of the stored due time. Any other delay, such as an operator's, is left alone. */
+  readonly minDueMs: number;
+  readonly maxDueMs: number;
+}
+
+export class KeyWaits {
+  readonly #parts: TaskWorkerParts;
+  readonly #loop: CheckLoop;
+  /** By task ID. */
+  readonly #waits = new Map<string, Wait>();
+
+  constructor(parts: TaskWorkerParts) {
+    this.#parts = parts;
+    this.#loop = new CheckLoop(parts.typeContext, "resume tasks that wait for their key", (_, ctx) => this.#check(ctx));
+  }
+
+  /** Ends the claim of a task whose start was denied, and leaves it its slot. */
+  async delay(task: ClaimedTask, overdueMs = 0): Promise<void> {
+    const { clock, random } = this.#parts.typeContext.store;
+    const { messageId, value } = task.delivery;
+    const limitKey = encodeLimitKey(value.key ?? "");
+    const blockedMs = this.#blockedMs(limitKey);
+    if (blockedMs === null) {
+      // The copy is stale, or this worker does not watch the rate windows. So it would not see the wait end.
+      const recheckMs = Math.min(MAX_DELAY_MS, Math.max(MIN_DELAY_MS, Math.round(overdueMs / 10)));
+      return await task.release({ type: "snooze", delayMs: recheckMs, keepsSlot: true });
+    }
+    const startedAt = clock.wallClock();
+    const longestMs = MAX_DELAY_MS - (random.uint32() % JITTER_MS);
+    const delayMs = Math.min(Math.ceil(blockedMs) + MIN_DELAY_MS, longestMs, task.remainingMs);
+    await task.release({ type: "snooze", delayMs, keepsSlot: true });
+    if (this.#waits.size >= MAX_WAITS) return;
+    const [minDueMs, maxDueMs] = [startedAt + delayMs, clock.wallClock() + delayMs];
+    this.#waits.set(value.id, { limitKey, messageId, minDueMs, maxDueMs });
+    this.#loop.notify("");
+  }
+
+  close(): void {
+    this.#loop.close();
+  }
+
+  /** Returns the longest that the key's pause or full window can last, or null if this worker knows of neither. */
+  #blockedMs(limitKey: ByteString): number | null {
+    const { overrides, usage, typeContext } = this.#parts;
+    const { pausedUntil, rate } = overrides.limitsAt(limitKey);
+    if (pausedUntil !== undefined) return Math.max(0, pausedUntil - typeContext.store.clock.wallClock());
+    return rate !== undefined && countOf({ kv: usage.window(limitKey) }) >= rate.limit ? rate.windowMs : null;
+  }
+
+  async #check(ctx: OperationContext): Promise<boolean> {
+    const { typeContext } = this.#parts;
+    await ctx.sleep(CHECK_INTERVAL_MS, { background: true });
+    const now = typeContext.store.clock.wallClock();
+    for (const [id, { maxDueMs }] of this.#waits) if (maxDueMs <= now) this.#waits.delete(id);
+    const ended = new Map([...this.#waits].filter(([, { limitKey }]) => this.#blockedMs(limitKey) === null));
+    for (const ids of batchesOf([...ended.keys()], WAKE_BATCH_SIZE)) {
+      for (const id of ids) if (this.#waits.get(id) === ended.get(id)) this.#waits.delete(id);
+      await changeTasks(typeContext, ids, (task) => this.#wake(task, ended.get(task.id)), ctx, { withValues: true });
+    }
+    return this.#waits.size > 0;
+  }
+
+  #wake(task: StoredTask, wait: Wait | undefined): Change | null {
+    const { record, position } = task;
+    if (wait === undefined || position !== "delay" || record?.state !== "open") return null;
+    const { messageId, dueMs = 0 } = record;
+    if (messageId !== wait.messageId || dueMs < wait.minDueMs || dueMs > wait.maxDueMs) return null;
+    return changeOf(this.#parts.typeContext, task, { type: "reschedule", delayMs: 0, priority: undefined });
+  }
+}

@@ -1,0 +1,73 @@
+/** Tasks that keep their key's slot while they wait for its pause or its rate. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { setUpHandler } from "./handler-fixture.ts";
+
+const DAY = 86_400_000;
+
+/** Task "a" fails once, and its retry is denied. The urgent task "b" waits behind it. */
+async function setUp({ perKey = {}, isPaused = true, pauseMs = DAY, ...options } = {}) {
+  const client = setUpHandler();
+  const { run, world, store, q } = client;
+  const seen = { calls: "" };
+  const handler = (_, task) =>
+    task.step("call", () => {
+      seen.calls += task.id;
+      if (seen.calls === "a") throw new Error("429");
+    });
+  const limits = { concurrency: 1, ...perKey };
+  const type = client.define(handler, { defaults: "0.7", retry: () => 2_000, perKey: limits, ...options });
+  const worker = type.start();
+  const task = await run(type.submit(null, { id: "a", key: "k" }));
+  await world.advance(200);
+  if (isPaused) await run(type.setLimits("k", { pausedUntil: store.clock.wallClock() + pauseMs }));
+  await run(type.submit(null, { id: "b", key: "k", priority: 0 }));
+  await world.advance(4_000);
+  const revision = async () => (await run(q.kv.put("probe", ""))).revision;
+  const resume = () => run(type.setLimits("k", { pausedUntil: null, rate: { limit: 9, windowMs: 1_000 } }));
+  return { ...client, type, worker, task, seen, revision, resume };
+}
+
+for (const options of [
+  {},
+  { defaults: "0.8", perKey: { fair: true } },
+  { deadlineMs: 50_000 },
+  { perKey: { holdWhileWaiting: true } },
+  { perKey: { rate: { limit: 1, windowMs: DAY } }, isPaused: false },
+]) {
+  test(`a retry that waits for its key writes little, then starts first and at once: ${JSON.stringify(options)}`, async () => {
+    const { world, seen, revision, resume } = await setUp(options);
+    const before = await revision();
+    await world.advance(32_000);
+    const commits = (await revision()) - before;
+    assert.ok(commits <= 10, `${commits} commits`);
+    assert.equal(seen.calls, "a");
+    await resume();
+    await world.advance(1_000);
+    assert.equal(seen.calls, "aab");
+  });
+}
+
+for (const [pauseMs, withinMs] of [
+  [DAY, 30_000],
+  [8_000, 6_000],
+]) {
+  test(`after its worker has stopped, a retry that was paused for ${pauseMs} ms starts within ${withinMs} ms`, async () => {
+    const { world, run, seen, type, worker, resume } = await setUp({ pauseMs });
+    await run(worker.drain());
+    if (pauseMs === DAY) await resume();
+    type.start();
+    await world.advance(withinMs);
+    assert.equal(seen.calls, "aab");
+  });
+}
+
+test("the end of a pause leaves an operator's delay alone", async () => {
+  const { world, run, seen, task, resume } = await setUp();
+  assert.equal(await run(task.reschedule({ delayMs: 10_000 })), true);
+  await resume();
+  await world.advance(9_000);
+  assert.equal(seen.calls, "a");
+  await world.advance(2_000);
+  assert.equal(seen.calls, "aab");
+});
