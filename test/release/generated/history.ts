@@ -85,6 +85,7 @@ export interface Retry {
   readonly isAdvised?: boolean;
   /** The rules treat a rewind like a `retry({ from })`. */
   readonly isRewind?: boolean;
+  readonly keepsSteps?: boolean;
 }
 
 /** A task as a client reads it at the end. */
@@ -117,7 +118,12 @@ export class History {
   readonly effects: Effect[] = [];
   readonly messages: Message[] = [];
   readonly retries: Retry[] = [];
-  readonly refusedRetries: { readonly text: string; readonly isAdvised: boolean; readonly isPlain: boolean }[] = [];
+  readonly refusedRetries: {
+    readonly text: string;
+    readonly isAdvised: boolean;
+    readonly isPlain: boolean;
+    readonly keepsSteps?: boolean;
+  }[] = [];
   readonly faults: { readonly time: number; readonly kind: string }[] = [];
   /** Each failure of the top-level task. */
   readonly failures: { readonly time: number; readonly text: string }[] = [];

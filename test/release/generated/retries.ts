@@ -8,7 +8,7 @@ const ADVICE = /retry\(\{ from: (\{.*?\}) \}\)/;
 
 type Choice = Omit<Retry, "time"> & { readonly options?: TaskRetryOptions };
 
-const KEEP_STEPS: Choice = { from: undefined, options: { keepSteps: true } };
+const KEEP_STEPS: Choice = { from: undefined, keepsSteps: true, options: { keepSteps: true } };
 
 /** Follows the failure's advice, or else takes the next planned retry. Returns whether the task runs again. */
 export async function retryTask(
@@ -34,7 +34,12 @@ async function attempt(root: TaskHandle<string>, history: History, { options, ..
     if (code !== "INVALID_ARGUMENT" && !REFUSAL.test(message)) throw error;
     history.note(`REFUSED: ${message}`);
     history.retries.pop();
-    history.refusedRetries.push({ text: message, isAdvised: retry.isAdvised === true, isPlain: !options });
+    history.refusedRetries.push({
+      text: message,
+      isAdvised: retry.isAdvised === true,
+      isPlain: !options,
+      keepsSteps: retry.keepsSteps === true,
+    });
     if (!REFUSAL.test(message) || retry.isAdvised) return false;
     const next = !options && message.includes("keepSteps") ? KEEP_STEPS : advised(history, message, Infinity);
     return next !== null && (await attempt(root, history, next));

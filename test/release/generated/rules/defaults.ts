@@ -1,18 +1,25 @@
 /** The further rules for a program with the option `defaults`. */
 import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { ERROR_TESTS, executionIn } from "../errors.ts";
-import type { ErrorTest, History } from "../history.ts";
+import { type ErrorTest, type History, ROOT_ID } from "../history.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 
 export const REFUSAL = /\(onAmbiguity is "refuse"\)/;
 const LOST_PART = /which the copy of the error of ".*" lacks/;
+const CHILD_FOLLOWER = /retry its child .* was not retried: "(.*?)".* followed the failure of "(.*?)"\. If that was/;
 
 /** A refusal names a form that the program has used. An explicit program gets none. */
 export function* refusals(history: History): Findings {
-  const failures = [...history.failures, ...history.childFailures].map(({ text }) => ({ text, isPlain: false }));
-  for (const { text, isPlain } of [...history.refusedRetries, ...failures]) {
+  const failures = [...history.failures, ...history.childFailures].map(
+    ({ text, time = Infinity }: { text: string; time?: number }) => ({
+      text,
+      isPlain: false,
+      keepsSteps: history.retriesBetween(0, time).at(-1)?.keepsSteps === true,
+    }),
+  );
+  for (const { text, isPlain, keepsSteps } of [...history.refusedRetries, ...failures]) {
     if (!REFUSAL.test(text)) continue;
-    const form = ambiguousForm(history, text, isPlain);
+    const form = ambiguousForm(history, text, isPlain) ?? (keepsSteps ? null : ambiguousChild(history, text));
     if (history.program.isExplicit) yield broken("an explicit program was refused", text);
     else yield form === null ? broken("without a reason", text) : tolerated(form, text);
   }
@@ -44,6 +51,20 @@ function ambiguousForm(history: History, text: string, isPlain: boolean): string
       .some(({ at }) => !history.results.some((each) => each.run === run && each.at === at && each.time < time)),
   );
   return isBesideStep ? "a write of the handler beside a step" : null;
+}
+
+/** A parent's retry gives its failed child a plain one, even with `from`. The worker refuses that if the child was still running. */
+function ambiguousChild(history: History, text: string): string | null {
+  const [, follower, failed] = CHILD_FOLLOWER.exec(text) ?? [];
+  if (follower === undefined) return null;
+  const calls = history.calls.filter(({ at, run }) => run.taskId !== ROOT_ID && storedNameAt(history, at) === follower);
+  const hasFollowed = history.executions.some(
+    ({ at, run, end }) =>
+      end?.isSuccess === false &&
+      history.nameAt(at) === failed &&
+      calls.some((call) => call.run.scope === run.scope && call.time > end.time),
+  );
+  return hasFollowed ? "a retry of a child after later steps" : null;
 }
 
 function storedNameAt(history: History, at: string): string | undefined {
