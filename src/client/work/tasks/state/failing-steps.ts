@@ -2,6 +2,8 @@
 import { OTHER } from "../../../telemetry/attributes.ts";
 
 export const MAX_FAILING_STEPS = 10;
+/** Without these, a name that adds few failures with each write could never catch up with those of a full list. */
+const LATEST_STEPS = 2;
 const WINDOW_MINUTES = 60;
 
 export interface FailingStep {
@@ -36,7 +38,7 @@ export function addFailingStep(byName: Map<string, FailingStep>, added: FailingS
   byName.set(added.name, { name: added.name, minutes, last });
 }
 
-/** Adds up the failures within an hour of `now` by name. All but the `max` most frequent names become `_OTHER`. */
+/** Adds up the failures within an hour of `now` by name. It keeps `max` names, the most frequent and the latest. The rest become `_OTHER`. */
 export function recentFailingSteps(steps: Iterable<FailingStep>, now: number, max: number): Map<string, FailingStep> {
   const isRecent = (minute: string): boolean => Math.abs(minuteOf(now) - Number(minute)) <= WINDOW_MINUTES;
   const byName = new Map<string, FailingStep>();
@@ -47,7 +49,8 @@ export function recentFailingSteps(steps: Iterable<FailingStep>, now: number, ma
   const ranked = [...byName.values()]
     .filter(({ name }) => name !== OTHER)
     .sort((a, b) => failuresOf(b) - failuresOf(a) || b.last.at - a.last.at);
-  for (const step of ranked.slice(max)) {
+  const rest = ranked.slice(max - LATEST_STEPS).sort((a, b) => b.last.at - a.last.at);
+  for (const step of rest.slice(LATEST_STEPS)) {
     byName.delete(step.name);
     addFailingStep(byName, { ...step, name: OTHER });
   }

@@ -127,7 +127,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       ...parts,
       onStepDone: (name) => steps.addSuccess(name),
       onStepFailed: (event) => {
-        steps.addFailure(event.step, event.error);
+        steps.addFailure(event.step, event.error, event.id);
         this.#events.emitStepFailed(event);
       },
     };
