@@ -6,6 +6,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { testCluster } from "../test-cluster.ts";
 import { checkDeploys } from "./deploys.ts";
 import { findLostState } from "./lost-state.ts";
+import { unreliableSteps } from "./pins.ts";
 import { type Plan, Trace } from "./trace.ts";
 import type { DefineWorkflow, RepeatedEffect, WorkflowCheckOptions, WorkflowReport } from "./types.ts";
 import { excerpt, show } from "./values.ts";
@@ -78,8 +79,7 @@ export async function checkWorkflow<In, Out>(
   const outcome = requireEnd(first, "the workflow");
   // The second run shows which steps throw for other reasons than a crash, such as a fake that was not reset.
   const second = await run({ crash: null, pinned });
-  const throwing = [...pinned, ...second.trace.executions].filter(([, all]) => all.some((each) => "thrown" in each));
-  const unreliable = new Set(throwing.map(([step]) => step));
+  const unreliable = unreliableSteps([pinned, second.trace.executions]);
   const repeated = [...first.trace.repeated];
   const [crashes, notes]: [string[], string[]] = [[], []];
   if (first.retryRefusal !== undefined) notes.push(`a plain retry() would be refused: ${first.retryRefusal}`);

@@ -1,6 +1,6 @@
 /** Lets the next version of a workflow take over at each point, and compares that run with each version on its own. */
 import { isDeepStrictEqual } from "node:util";
-import type { Execution, Pins } from "./trace.ts";
+import { type Execution, type Pins, unreliableSteps } from "./pins.ts";
 import { countMissing, excerpt, fieldsOf, show } from "./values.ts";
 import { differs, requireEnd } from "./verdicts.ts";
 import type { Run, Runner } from "./workflow-run.ts";
@@ -30,10 +30,8 @@ export async function checkDeploys(run: Runner, old: Run, second: Run, notes: st
   if (next.failures.length > old.failures.length)
     throw differs("with a deploy before it starts", `it failed a task of ${next.failures.join(", ")}`, REMEDY);
   const varied = await run({ ...alone, isVaried: true });
-  const throwing = [old, second, unpinned, next]
-    .flatMap(({ trace }) => [...trace.executions])
-    .filter(([, all]) => all.some((each) => "thrown" in each));
-  const base = { pinned: old.trace.executions, unreliable: new Set(throwing.map(([step]) => step)) };
+  const unreliable = unreliableSteps([old, second, unpinned, next].map(({ trace }) => trace.executions));
+  const base = { pinned: old.trace.executions, unreliable };
   const byPatches = new Map([["", next]]);
   const tested: string[] = [];
   for (const crash of [...old.trace.idlePoints, ...old.trace.points]) {

@@ -8,6 +8,7 @@ import type { TaskContext } from "../../../client/work/tasks/steps/attempt-conte
 import type { TaskStepContext } from "../../../client/work/tasks/steps/context.ts";
 import type { TaskRequest } from "../../../client/work/tasks/steps/workflow-context.ts";
 import { Observations } from "./observations.ts";
+import { type Execution, type Pins, pinnedOutcome, type Unreliability } from "./pins.ts";
 import { type HandlerRun, type ReplayMode, Replays } from "./replays.ts";
 import type { RepeatedEffect } from "./types.ts";
 import { shorten, show, snapshot } from "./values.ts";
@@ -27,9 +28,6 @@ const STEP_METHODS = new Set([
 const VARIED_STEP_MS = 1_001;
 const OUTPUT_METHODS = new Set(["effect", "publish", "append", "request.reply", "request.refuse"]);
 
-/** `at` is the run's `elapsedMs` when the function ended. */
-export type Execution = ({ readonly value: unknown } | { readonly thrown: unknown }) & { readonly at: number };
-export type Pins = ReadonlyMap<string, readonly Execution[]>;
 type StepFunction = (step: TaskStepContext) => unknown;
 
 export interface TracedWorker {
@@ -43,8 +41,8 @@ export interface Plan {
   readonly crash: string | null;
   /** What the steps gave in the first run. It replaces what they give now, so that random results take the same path. */
   readonly pinned?: Pins | undefined;
-  /** The steps that throw even without a crash. The error of any other is not replaced. Default: all. */
-  readonly unreliable?: ReadonlySet<string>;
+  /** The steps that throw even without a crash. The error of any other is not replaced. Default: all are `lasting`. */
+  readonly unreliable?: ReadonlyMap<string, Unreliability>;
   /** Default: handlers are replayed after waits, as in production. */
   readonly replays?: ReplayMode;
   /** Changes what a correct step may depend on: IDs, revisions, the time, the process and the attempt number. */
@@ -259,11 +257,14 @@ export class Trace implements Disposable {
     const earlier = this.executions.get(label) ?? [];
     this.executions.set(label, [...earlier, actual]);
     if (earlier.some((each) => "value" in each)) this.repeated.push({ name, kind: "step", crash });
-    const isNewError = "thrown" in actual && unreliable?.has(label) === false;
-    const first = isNewError ? undefined : pinned?.get(label);
-    const outcome = first?.[earlier.length] ?? first?.at(-1) ?? actual;
+    const pointAfter = (ending: string): string => `after ${label} ${ending}, before that was stored`;
+    const outcome = pinnedOutcome(actual, pinned?.get(label) ?? [], {
+      count: earlier.length,
+      unreliability: unreliable === undefined ? "lasting" : unreliable.get(label),
+      losesFailure: crash === pointAfter("threw"),
+    });
     this.#aheadMs += Math.max(0, outcome.at - this.elapsedMs);
-    const point = `after ${label} ${"thrown" in outcome ? "threw" : "ran"}, before that was stored`;
+    const point = pointAfter("thrown" in outcome ? "threw" : "ran");
     if (!this.#survives(worker, point)) return await never();
     if ("thrown" in outcome) throw outcome.thrown;
     return outcome.value;
