@@ -10,6 +10,7 @@ import { quorate } from "../e2e/command.ts";
 import { READER, ROOT, readKeys, type StoredKey } from "./contents.ts";
 import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
 import { CURRENT, ENGINES, LATEST } from "./releases.ts";
+import { hasSeals, SEALED, unseal } from "./seals.ts";
 import { Server } from "./server.ts";
 
 /** This release has no snapshot files, and its backups omit users and all keys that are attached to a lease. */
@@ -87,6 +88,17 @@ export function dataTests(release: string, tier: "gate" | "rest"): void {
       await assertPermissions(server);
       await using q = await api.connect(server.url, { ...CLIENT, user: ROOT });
       assert.deepEqual(unleased(await readKeys(q, 0)), unleased(contents.keys));
+      await resumeAll(t, q, contents);
+    });
+
+    if (!hasSeals(release)) return;
+
+    withFixture("sealed", "opens a sealed directory only after unseal", async (t, { directory, contents }) => {
+      const dataDir = join(directory, "data");
+      await assert.rejects(async () => (await api.start({ dataDir })).close(), { code: "DATA_DIR", message: SEALED });
+      await unseal("--data-dir", dataDir);
+      await using q = await api.start({ ...CLIENT, dataDir });
+      await assertWhole(q, contents);
       await resumeAll(t, q, contents);
     });
   });

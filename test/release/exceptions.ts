@@ -24,34 +24,6 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
-    unpromised: "The test reads the reference in the release's own checkout, which lacks a new warning.",
-    tests: {
-      "8c514f1:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
-    },
-  },
-  {
-    conflict:
-      "0.6 limited calls after one slow response, and every burst to a lock backend, which failed calls that 0.5 " +
-      "completed. The limit now needs evidence of a queue. The current tests give it that, and assert the same.",
-    tests: {
-      "8c514f1:src/client/backends/kafka/pacer.test.ts": [
-        "a publish that has started is never shed, and one that was shed never starts",
-      ],
-      "8c514f1:src/client/drivers/overload.test.ts": ["an abandoned claim counts as load until its request ends"],
-    },
-  },
-  {
-    unpromised: "The tests construct the internal send window with an initial limit, which it no longer has.",
-    tests: {
-      "8c514f1:src/client/connection/overload/send-window.test.ts": [
-        "a slow response raises a permanent limit by a small step, and a fast one at once",
-        "the first call of a burst does not set the latency of an idle server",
-        /^a waiting call is (ended|sent) if the queue was empty/,
-        "shedding starts when a call times out after leaving the queue",
-      ],
-    },
-  },
-  {
     flaky: "The test also counts the connections that timeouts close before the limit begins, which depends on jitter.",
     tests: {
       "8c514f1:test/overload/consul.integration.test.ts": [

@@ -10,6 +10,8 @@ import { failingSteps } from "./scenarios/failing-steps.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
+import { limitedRetries } from "./scenarios/limited-retries.ts";
+import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
@@ -29,6 +31,7 @@ const SCENARIOS = Object.entries({
   ...rewinds,
   ...deploys,
   ...versionedDefaults,
+  ...limitedRetries,
   copiedErrors,
   endedBackoff,
   failingSteps,
@@ -36,6 +39,7 @@ const SCENARIOS = Object.entries({
   largeSteps,
   lateOutcome,
   replicas,
+  replicaHints,
   uniqueKeys,
 });
 

@@ -9,6 +9,7 @@ import { missing } from "../support/programs.ts";
 import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
 import { assertInboxRowsRun, loadAsRestarted } from "./postgres.ts";
 import { FIXTURES, releasesWith } from "./releases.ts";
+import { hasSeals, SEALED, unseal } from "./seals.ts";
 
 for (const release of releasesWith("quorate/postgres")) {
   test(`opens the PostgreSQL schema of ${release}`, { ...OPTIONS, skip: missing(POSTGRES) }, async (t) => {
@@ -24,6 +25,23 @@ for (const release of releasesWith("quorate/postgres")) {
     const keys = await server.query("SELECT quorate.inspect_task_key('task/postgres-tasks//t/limited') AS key");
     assert.deepEqual(keys, [{ key: "k" }]);
     await assertInboxRowsRun(q);
+    await resumeAll(t, q, contents);
+  });
+
+  if (!hasSeals(release)) continue;
+
+  test(`writes to a sealed schema of ${release} only after unseal`, {
+    ...OPTIONS,
+    skip: missing(POSTGRES),
+  }, async (t) => {
+    const { directory, contents } = openFixture(release, "sealed-postgres");
+    await using stack = new AsyncDisposableStack();
+    const server = stack.adopt(await PostgresServer.start(), (started) => started.stop());
+    await loadAsRestarted(server, join(directory, "dump.sql"));
+    const q = stack.use(await connect(server.connectionString, { ...CLIENT, connectTimeoutMs: 60_000 }));
+    await assertWhole(q, contents);
+    await assert.rejects(q.kv.put("last", "again"), { code: "FAILED_PRECONDITION", message: SEALED });
+    await unseal("--endpoints", server.connectionString);
     await resumeAll(t, q, contents);
   });
 }

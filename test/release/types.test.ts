@@ -83,6 +83,7 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   "1eaccc7": [...SINCE_0_3, "retry-0.2.ts", "stubs-0.4.ts", "contexts-0.4.ts"],
   "1bd7da4": SINCE_0_5,
   "8c514f1": SINCE_0_5,
+  "80ea05e": SINCE_0_5,
 };
 
 /** What a later version might add, in the way that `workflow-context.ts` prescribes. */

@@ -1,0 +1,15 @@
+/** Helpers for the fixtures that a release has sealed with `quorate move`. */
+import assert from "node:assert/strict";
+import { quorate } from "../e2e/command.ts";
+import { releasesSince, V0_7 } from "./releases.ts";
+
+/** The recorded move went to a directory named `target`. */
+export const SEALED = /is sealed, because its data has moved to \S+\/target:/;
+
+export const hasSeals = (release: string): boolean => releasesSince(V0_7[0]).includes(release);
+
+export async function unseal(...store: readonly string[]): Promise<void> {
+  const { code, stderr } = await quorate(["unseal", ...store, "--command-timeout=60s"]);
+  assert.equal(code, 0, stderr);
+  assert.match(stderr, /the move to \S+\/target had finished/);
+}
