@@ -7,7 +7,7 @@
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { Store } from "../connection/store.ts";
 import { type ContextOptions, OperationContext } from "../context/operation-context.ts";
-import { OutageTimeout } from "./outage-timeout.ts";
+import { isInOutage, OutageTimeout } from "./outage-timeout.ts";
 
 /** How long calls may stall before the warning. It is longer than a leader election takes. */
 const WARN_AFTER_MS = 5_000;
@@ -91,7 +91,7 @@ class StallMonitor {
     this.#hasProgressed = false;
     const afterMs = this.#outageTimeout === undefined ? WARN_AFTER_MS : WARN_WHILE_CONNECTED_MS;
     this.#timer = this.#store.clock.after(afterMs, () => {
-      const willTimeOut = this.#outageTimeout !== undefined && this.#store.state.is !== "connected";
+      const willTimeOut = this.#outageTimeout !== undefined && isInOutage(this.#store);
       if (this.#hasProgressed || willTimeOut) return this.#schedule();
       logOf(this.#store.clock).warnOnce(
         `a call has waited ${afterMs} ms for the cluster and has no timeout: pass timeoutMs, or set defaultTimeoutMs in connect() or start() (Infinity waits without this warning)`,

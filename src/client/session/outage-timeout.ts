@@ -6,6 +6,14 @@ import type { OperationContext } from "../context/operation-context.ts";
 
 const MAX_INTERVAL_MS = 500;
 
+/**
+ * A store can know better than its state: a proxy keeps the connection to a dead store open, and a full store is stalled
+ * but responds.
+ */
+export function isInOutage(store: Store & { readonly isInOutage?: boolean }): boolean {
+  return store.isInOutage ?? store.state.is !== "connected";
+}
+
 export class OutageTimeout {
   readonly #timeoutMs: number;
   readonly #store: Store;
@@ -36,8 +44,9 @@ export class OutageTimeout {
   #check(): void {
     this.#timer = null;
     const { state } = this.#store;
+    const isOutage = isInOutage(this.#store);
     for (const [ctx, waitedMs] of this.#waitedMs) {
-      if (state.is === "connected") this.#waitedMs.set(ctx, 0);
+      if (!isOutage) this.#waitedMs.set(ctx, 0);
       else if (waitedMs < this.#timeoutMs) this.#waitedMs.set(ctx, waitedMs + this.#intervalMs);
       else {
         const problem = state.is === "leaderless" ? "has had no leader" : "has been unreachable";

@@ -33,6 +33,7 @@ import { sessionClosed, sessionLost, sessionNotOpened } from "./errors.ts";
 import { ExactlyOnceWriter, type Leaseholder } from "./exactly-once-writer.ts";
 import { Lifetime } from "./lifetime.ts";
 import { reportLoss } from "./loss-report.ts";
+import { patiently } from "./preliminary-request.ts";
 import { Renewal, type Validity } from "./renewal.ts";
 
 /** Options for opening a session. */
@@ -70,7 +71,7 @@ export interface RegistrySessions extends Omit<SessionSource, "current"> {
 
 const OPTIONS: Spec<SessionOptions> = { ttlMs: is.positiveDuration, [NO_INDEX]: true };
 export const DEFAULT_TTL_MS = 10_000;
-/** The maximum number of lease grants to request while their outcomes are unknown. */
+/** The maximum number of lease grants to request while their outcomes are unknown, for a call without a timeout. */
 const GRANT_ATTEMPTS = 3;
 /** How long `close` tries to revoke the lease. */
 export const REVOKE_TIMEOUT_MS = 2_000;
@@ -99,10 +100,13 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   static async open(store: Store, options: SessionOptions = {}, call?: CallOptions): Promise<Session> {
     const { ttlMs = DEFAULT_TTL_MS } = checkOptions("session", options, OPTIONS);
     using ctx = new OperationContext(store.clock, checkOptions("session", call, is.CALL));
+    const grant = (): Promise<LeaseGrant> =>
+      store.grantLease(Math.ceil(ttlMs / 1_000), store.privateSessions?.newId() ?? 0n, ctx.callOptions());
     for (let attempt = 1; ; attempt++) {
       try {
-        const id = store.privateSessions?.newId() ?? 0n;
-        return new Session(store, await store.grantLease(Math.ceil(ttlMs / 1_000), id, ctx.callOptions()));
+        // A proxy without a member leaves every outcome unknown, so a call with a timeout repeats its last attempt.
+        const repeats = attempt === GRANT_ATTEMPTS && ctx.isPatient;
+        return new Session(store, await (repeats ? patiently(store, ctx, grant) : grant()));
       } catch (error) {
         ctx.throwIfDone();
         if (hasCode(error, "LEASE_EXISTS") && attempt < GRANT_ATTEMPTS) continue;

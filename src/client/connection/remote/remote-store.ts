@@ -105,6 +105,7 @@ export class RemoteStore implements ObservedStore {
   readonly #leases: Leases;
   readonly #watches: Watches;
   readonly #background = new BackgroundReads(this);
+  readonly #stalls: StallReporter | undefined;
   readonly #states = new States();
   readonly #routing: LeaderRouting;
   /** The Raft term in the latest response to a key-value request. */
@@ -137,6 +138,7 @@ export class RemoteStore implements ObservedStore {
               if (this.state.is === "connected") this.#publishState(this.state);
             },
           });
+    this.#stalls = stalls;
     this.progress = stalls?.progress;
     const stateChanged = (state: StoreState): void => {
       if (state.is === "connecting" && state.error !== null) stalls?.failed(state.error);
@@ -313,6 +315,11 @@ export class RemoteStore implements ObservedStore {
 
   get state(): StoreState {
     return this.#members.state;
+  }
+
+  /** @internal See `isInOutage` in `session/outage-timeout.ts`. */
+  get isInOutage(): boolean {
+    return this.state.is !== "connected" || this.#stalls?.isUnreachable === true;
   }
 
   states(): AsyncIterable<StoreState> {

@@ -10,8 +10,10 @@ import type { Clock, Scheduled } from "../../../environment.ts";
 import type { TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
+import type { Channel } from "../channel.ts";
 import { noSpaceOf } from "../no-space.ts";
 import { ProgressMonitor, STALL_MS } from "../progress-monitor.ts";
+import { Reachability } from "./reachability.ts";
 
 const CONNECTION = "the connection";
 const WRITES = "writes";
@@ -34,6 +36,7 @@ export interface StallReporterOptions {
 export class StallReporter {
   readonly progress: ProgressMonitor;
   readonly #clock: Clock;
+  readonly #reachability = new Reachability();
   #lastResponseAt = Number.NEGATIVE_INFINITY;
   #noSpace: { readonly since: number; readonly expiry: Scheduled } | null = null;
 
@@ -49,6 +52,16 @@ export class StallReporter {
     });
   }
 
+  /** Whether the client is stalled, and no member responds even to a health check. */
+  get isUnreachable(): boolean {
+    return this.#reachability.isUnreachable && this.progress.state.is === "connecting";
+  }
+
+  /** Updates `isUnreachable` after an attempt has failed on `channel`. It sends nothing unless the client is stalled. */
+  checkReachability(channel: Channel, requestTimeoutMs: number): void {
+    if (this.progress.state.is === "connecting") void this.#reachability.check(channel, requestTimeoutMs);
+  }
+
   /** Records a lost connection or a failed attempt that was sent at `sentAt`. */
   failed(error: Error, sentAt: number = this.#clock.now()): void {
     const since = Math.max(sentAt, this.#lastResponseAt, this.#clock.now() - MAX_BACKDATE_MS);
@@ -59,6 +72,7 @@ export class StallReporter {
   /** Records a response from a member that has a leader. */
   responded(): void {
     this.#lastResponseAt = this.#clock.now();
+    this.#reachability.responded();
     this.progress.succeeded(CONNECTION);
   }
 

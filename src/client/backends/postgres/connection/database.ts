@@ -91,6 +91,7 @@ export class Database {
   /** The connections whose last hint was not empty. */
   readonly #hinted = new WeakSet<Connection>();
   #hasProgressed = false;
+  #isFull = false;
   #responses = 0;
 
   constructor(options: DatabaseOptions) {
@@ -153,6 +154,7 @@ export class Database {
         // A timeout in a queue that moves is overload.
         const isOverload = hasCode(error.cause, "TOO_MANY_REQUESTS") && this.#responses > responsesBefore;
         if (isOutage && !isOverload && sqlStateOf(cause) !== RAISED.guarded) {
+          this.#isFull = error.code === "NO_SPACE";
           this.#outages.failed(statement.isWrite, error, startedAt);
         }
         const isUnknown =
@@ -174,6 +176,11 @@ export class Database {
   /** Whether the connections are known to bypass any pooler. */
   get isDirect(): boolean {
     return this.#options.dialler.isDirect === true;
+  }
+
+  /** Whether the latest failure was due to a full disk. */
+  get isFull(): boolean {
+    return this.#isFull;
   }
 
   keepConnections(keeps: boolean): void {

@@ -282,6 +282,11 @@ export class PostgresStore implements ObservedStore {
     return this.progress.state;
   }
 
+  /** @internal See `isInOutage` in `session/outage-timeout.ts`. */
+  get isInOutage(): boolean {
+    return this.state.is !== "connected" && !this.database.isFull;
+  }
+
   states(): AsyncIterable<StoreState> {
     return this.progress.status();
   }

@@ -1,0 +1,46 @@
+/**
+ * Determines whether there is a member behind an open connection, which may end at a proxy. Failed calls do not show
+ * that, because they also fail on a member that is slow or overloaded. Such a member still responds to a health check.
+ */
+import { GrpcStatus } from "../../../errors.ts";
+import { LIVENESS_PROBE_HEADER, livenessProbe } from "../../../shared/wire/methods.ts";
+import { CallFailure, type Channel, ProxyRefusal } from "../channel.ts";
+import { STALL_MS } from "../progress-monitor.ts";
+
+const METADATA = { [LIVENESS_PROBE_HEADER]: "true" };
+
+export class Reachability {
+  readonly #checking = new Set<Channel>();
+  #responses = 0;
+  #isUnreachable = false;
+
+  get isUnreachable(): boolean {
+    return this.#isUnreachable;
+  }
+
+  responded(): void {
+    this.#responses++;
+    this.#isUnreachable = false;
+  }
+
+  /** Waits at least as long as a request would, and for as long as a slow transfer makes progress. */
+  async check(channel: Channel, requestTimeoutMs: number): Promise<void> {
+    if (this.#checking.has(channel)) return;
+    this.#checking.add(channel);
+    const responses = this.#responses;
+    const timeoutMs = Math.max(STALL_MS, requestTimeoutMs);
+    try {
+      await channel.call(livenessProbe, null, { timeoutMs, maxTimeoutMs: Infinity, metadata: METADATA });
+      this.responded();
+    } catch (error) {
+      if (lacksHealthService(error)) this.responded();
+      else if (responses === this.#responses) this.#isUnreachable = true;
+    } finally {
+      this.#checking.delete(channel);
+    }
+  }
+}
+
+function lacksHealthService(error: unknown): boolean {
+  return error instanceof CallFailure && !(error instanceof ProxyRefusal) && error.status === GrpcStatus.unimplemented;
+}
