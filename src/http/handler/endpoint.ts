@@ -99,12 +99,12 @@ export class Endpoint {
     if (hold !== null) return this.#unavailable(hold.problem, hold.ms, hold.isOnlyForKey ? "key" : "endpoint");
     this.#admit(request);
     try {
-      const failed = await this.#probe.check();
+      const failed = await this.#probe.check(request.id);
       if (failed?.kind === "reply")
         return this.#outage(`a HEAD request got status ${failed.status}`, failed.retryAfter);
       if (failed !== null) return this.#outage(`a HEAD request failed (${failed.problem})`);
       const result = await this.#post(request);
-      this.#probe.observe(result);
+      this.#probe.observe(result, request.id);
       return this.#classify(request, result);
     } finally {
       if (this.#isolated?.request === request) this.#isolated = null;

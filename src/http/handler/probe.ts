@@ -6,6 +6,9 @@
  *
  * A worker may try many tasks during an outage, to find those for other endpoints. Once an outage is established, they get
  * the last probe's failure, so that they neither flood the endpoint nor occupy the worker while a probe times out.
+ *
+ * A round-robin proxy with two instances sends each task to the instance that did not get its probe. So after every second
+ * failure of a task, one more request shifts the rotation. Doing that after each failure would cause the same with three.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Exchange } from "./exchange.ts";
@@ -24,6 +27,7 @@ const MAX_FAILURES = 8;
 const MAX_WAIT_MS = 750;
 /** Below the worker's shortest backoff, so that each of its rounds sends a probe. */
 const REUSE_MS = 150;
+const MAX_FAILING_TASKS = 10_000;
 
 export interface ProbeParts {
   readonly mode: NonNullable<HttpHandlerOptions["probe"]>;
@@ -34,6 +38,8 @@ export interface ProbeParts {
 
 export class Probe {
   readonly #parts: ProbeParts;
+  /** How many requests in a row have failed, by task. */
+  readonly #taskFailures = new Map<string, number>();
   #inFlight: Promise<Exchange | null> | null = null;
   /** When the endpoint last responded to a task. Null after a failure. */
   #upAt: number | null = Number.NEGATIVE_INFINITY;
@@ -49,18 +55,22 @@ export class Probe {
   }
 
   /** Returns the failed probe, or null if the task may be sent. Concurrent tasks share one request. */
-  async check(): Promise<Exchange | null> {
+  async check(taskId: string): Promise<Exchange | null> {
     if (!this.#isNeeded) return null;
     if (this.#outage !== null && performance.now() - this.#outage.at < REUSE_MS) return this.#outage.failed;
     if (this.#inFlight === null) {
-      const probe = this.#run().finally(() => (this.#inFlight = null));
+      const failures = this.#taskFailures.get(taskId);
+      const shiftsRotation = failures !== undefined && failures % 2 === 0;
+      const probe = this.#run(shiftsRotation).finally(() => (this.#inFlight = null));
       this.#inFlight = this.#outage === null ? probe : this.#waitBriefly(probe);
     }
     return await this.#inFlight;
   }
 
   /** Takes the result of a task's own request. */
-  observe(result: Exchange): void {
+  observe(result: Exchange, taskId: string): void {
+    if (this.#isDown(result)) this.#countFailure(taskId);
+    else this.#taskFailures.delete(taskId);
     this.#upAt = this.#isDown(result) ? null : performance.now();
     if (!this.#followsProbe) return;
     this.#followsProbe = false;
@@ -81,12 +91,18 @@ export class Probe {
     return performance.now() < this.#limit.until ? this.#limit.pauseMs : 0;
   }
 
+  #countFailure(taskId: string): void {
+    this.#taskFailures.set(taskId, (this.#taskFailures.get(taskId) ?? 0) + 1);
+    const [oldest = taskId] = this.#taskFailures.keys();
+    if (this.#taskFailures.size > MAX_FAILING_TASKS) this.#taskFailures.delete(oldest);
+  }
+
   async #waitBriefly(probe: Promise<Exchange | null>): Promise<Exchange | null> {
     await Promise.race([probe, sleep(MAX_WAIT_MS, undefined, { ref: false })]);
     return this.#outage?.failed ?? (await probe);
   }
 
-  async #run(): Promise<Exchange | null> {
+  async #run(shiftsRotation: boolean): Promise<Exchange | null> {
     const startedAt = performance.now();
     const result = await this.#parts.send();
     if (this.#isDown(result)) {
@@ -96,6 +112,7 @@ export class Probe {
     }
     [this.#failures, this.#outage] = [0, null];
     if (result.kind === "reply" && result.status === 429) this.#assumeLimit(SHORT_PAUSE_MS);
+    if (shiftsRotation) await Promise.race([this.#parts.send(), sleep(MAX_WAIT_MS, undefined, { ref: false })]);
     if (this.#pauseMs > 0) await sleep(Math.min(this.#pauseMs, this.#parts.maxPauseMs));
     this.#followsProbe = true;
     return null;
