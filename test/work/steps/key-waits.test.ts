@@ -10,11 +10,13 @@ async function setUp({ perKey = {}, isPaused = true, pauseMs = DAY, ...options }
   const client = setUpHandler();
   const { run, world, store, q } = client;
   const seen = { calls: "" };
-  const handler = (_, task) =>
-    task.step("call", () => {
+  const handler = (_, task) => {
+    task.onCancel("undo", () => void (seen.calls += "-"));
+    return task.step("call", () => {
       seen.calls += task.id;
       if (seen.calls === "a") throw new Error("429");
     });
+  };
   const limits = { concurrency: 1, ...perKey };
   const type = client.define(handler, { defaults: "0.7", retry: () => 2_000, perKey: limits, ...options });
   const worker = type.start();
@@ -70,4 +72,16 @@ test("the end of a pause leaves an operator's delay alone", async () => {
   assert.equal(seen.calls, "a");
   await world.advance(2_000);
   assert.equal(seen.calls, "aab");
+});
+
+test("the cleanup of a cancelled task waits for its key in the same way", async () => {
+  const { world, run, seen, task, revision, resume } = await setUp();
+  await run(task.cancel());
+  const before = await revision();
+  await world.advance(10_000);
+  const commits = (await revision()) - before;
+  assert.ok(commits <= 10, `${commits} commits`);
+  await resume();
+  await world.advance(1_000);
+  assert.equal(seen.calls, "a-b");
 });

@@ -98,6 +98,7 @@ export class KeyWaits {
     if (wait === undefined || position !== "delay" || record?.state !== "open") return null;
     const { messageId, dueMs = 0 } = record;
     if (messageId !== wait.messageId || dueMs < wait.minDueMs || dueMs > wait.maxDueMs) return null;
+    if (task.cancellation !== undefined) return changeOf(this.#parts.typeContext, task, { type: "wakeForCleanup" });
     return changeOf(this.#parts.typeContext, task, { type: "reschedule", delayMs: 0, priority: undefined });
   }
 }

@@ -138,6 +138,8 @@ export class TaskRunner {
     const { delivery } = task;
     const { id, queueMs } = delivery.value;
     let attempt: Attempt<unknown> | null = null;
+    // A cleanup waits for its key too. Applying its cancellation again would wake it, without a pause.
+    let isCleanupDenied = false;
     const { outage } = this.#unavailable;
     const run = outage.begin(delivery.messageId);
     try {
@@ -154,7 +156,11 @@ export class TaskRunner {
       if (undecryptable !== null) return await this.#settler.refuse(task, run, undecryptable, checkpoint);
       const starting = this.#start(task);
       // Only a start that the rate limit denies resolves to false.
-      if (starting !== undefined && (await starting) === false) return await this.#settler.applyCancellation(id);
+      if (starting !== undefined && (await starting) === false) {
+        isCleanupDenied = task.isCleaningUp;
+        if (!isCleanupDenied) await this.#settler.applyCancellation(id);
+        return;
+      }
       const preparing = this.#parts.consumer.closing ? undefined : task.prepare();
       if (preparing !== undefined) await preparing;
       // Checked after the last await, so that any later cancellation finds the attempt in `#running`.
@@ -194,7 +200,7 @@ export class TaskRunner {
       this.#forget(attempt);
       if (attempt !== null) this.asyncScope.release();
       onHandled();
-      if (task.batchState !== "split") this.#resumer.onReleased(id);
+      if (task.batchState !== "split" && !isCleanupDenied) this.#resumer.onReleased(id);
     }
   }
 
