@@ -1,6 +1,7 @@
 import type { Clock, Random, Scheduled } from "../../environment.ts";
 import { QuorateError } from "../../errors.ts";
 import { Backoff } from "../connection/backoff.ts";
+import { AcquisitionLimit } from "../connection/overload/acquisition-limit.ts";
 import { BurstGuard } from "../connection/overload/burst-guard.ts";
 import { SendWindow } from "../connection/overload/send-window.ts";
 import type { ProgressMonitor } from "../connection/progress-monitor.ts";
@@ -56,7 +57,7 @@ export class Runtime {
     this.random = random;
     this.holders = new HolderLookup(clock);
     this.lateWaiters = new LateWaiters(clock);
-    this.window = new SendWindow(clock, new BurstGuard());
+    this.window = new SendWindow(clock, new BurstGuard(), new AcquisitionLimit(clock));
     this.callbacks = new HolderCallbacks(clock);
     this.progress = backend.progress;
     this.progress.pingWith((ctx) => backend.ping(ctx));

@@ -76,6 +76,10 @@ export class AdaptiveLimit {
     return this.#phase === null;
   }
 
+  get isLimited(): boolean {
+    return this.#phase?.state === "limited";
+  }
+
   /** The latency to expect under the limit, or 0 if there is none. */
   get latencyMs(): number {
     return this.#phase?.state === "limited" ? this.#phase.limit.latencyMs : 0;
@@ -108,7 +112,7 @@ export class AdaptiveLimit {
     return true;
   }
 
-  /** Records that a call was shed. */
+  /** Records that a call was shed, or held by a lower limit. Either shows that the overload continues. */
   shed(now: number): void {
     if (this.#phase?.state === "limited") this.#phase.neededAt = now;
   }

@@ -1,15 +1,16 @@
 /**
  * Admission control for a connection that pipelines its requests. Calls above an `AdaptiveLimit` wait in FIFO order, and
- * a `LoadShedder` drops those that would be late. Without overload, nothing waits.
+ * a `LoadShedder` drops those that would be late. Without overload, only a burst to a lock backend waits.
  *
  *     const ticket = window.enter("read", ctx.remainingMs);
  *     try { if (ticket.admitted !== null) await ctx.race(ticket.admitted); ... } finally { window.leave(ticket, outcome); }
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
 import type { Purpose } from "../../context/admission.ts";
+import type { AcquisitionLimit } from "./acquisition-limit.ts";
 import { AdaptiveLimit, type Flight } from "./adaptive-limit.ts";
 import type { BurstGuard } from "./burst-guard.ts";
-import { LoadShedder, type QueuedCall } from "./load-shedder.ts";
+import { budgetAt, LoadShedder, type QueuedCall } from "./load-shedder.ts";
 import { MIN_LIMIT, PIPELINE } from "./saturation-limit.ts";
 
 export type Outcome = "responded" | "timedOut" | "failed";
@@ -44,6 +45,7 @@ export class SendWindow {
   readonly #clock: Clock;
   readonly #limit = new AdaptiveLimit(PIPELINE);
   readonly #bursts: BurstGuard | undefined;
+  readonly #acquisitions: AcquisitionLimit<Ticket> | undefined;
   readonly #shedder = new LoadShedder();
   #inFlight = 0;
   /** The latency of the last response. */
@@ -58,7 +60,8 @@ export class SendWindow {
   #movedAt = 0;
   #timer: (Scheduled & { readonly at: number }) | null = null;
 
-  constructor(clock: Clock, bursts?: BurstGuard) {
+  constructor(clock: Clock, bursts?: BurstGuard, acquisitions?: AcquisitionLimit<Ticket>) {
+    this.#acquisitions = acquisitions;
     this.#bursts = bursts;
     this.#clock = clock;
   }
@@ -73,7 +76,7 @@ export class SendWindow {
       this.#limit.arrived(ticket, now);
       if (this.#oldest !== null) this.#admit(now, 0);
     }
-    const isFree = isRelease ? this.#lastWrite === null : this.#oldest === null && this.#admits(now);
+    const isFree = isRelease ? this.#lastWrite === null : this.#oldest === null && this.#admits(now) && !this.#isFull;
     // While admitted calls resume, a new one takes the same path, so that it cannot overtake them.
     if (!isFree || this.#isResuming) {
       ticket.admitted = new Promise((resolve) => {
@@ -91,6 +94,8 @@ export class SendWindow {
       this.#newest = ticket;
       if (purpose === "write") this.#lastWrite = ticket;
       this.#scheduleCheck(now);
+      this.#acquisitions?.add(ticket, purpose, () => this.#onDue(ticket));
+      if (this.#isFull) this.#admit(now, 0);
     }
     return ticket;
   }
@@ -114,13 +119,16 @@ export class SendWindow {
       this.#inFlight -= 1;
       if (outcome === "responded") {
         this.#latencyMs = Math.max(1, now - ticket.sentAt);
-        this.#bursts?.responded({ load: ticket.load, latencyMs: this.#latencyMs });
+        const sample = { load: ticket.load, latencyMs: this.#latencyMs };
+        this.#bursts?.responded(sample);
+        this.#acquisitions?.responded(sample);
         this.#limit.responded(ticket, now);
       } else if (outcome === "timedOut") this.#limit.timedOut(ticket, now);
     }
     // A call that left the queue too late counts too. While nothing responds, the known latency is too low to predict that.
     const hasWaited = ticket.state === "waiting" || (ticket.state === "sent" && ticket.sentAt > ticket.queuedAt);
     if (hasWaited && outcome === "timedOut") this.#shedder.missed(ticket);
+    if (ticket.state === "waiting") this.#acquisitions?.delete(ticket);
     ticket.state = "ended";
     ticket.admitted = ticket.admit = null;
     if (this.#oldest !== null) this.#admit(now, 0);
@@ -130,12 +138,38 @@ export class SendWindow {
     return this.#limit.admits(this.#inFlight, now) && this.#bursts?.admits(this.#inFlight, now) !== false;
   }
 
+  get #isFull(): boolean {
+    return this.#acquisitions?.admits(this.#inFlight) === false;
+  }
+
+  /** Exempts an acquisition that is close to its deadline, unless the server is saturated or it would be late anyway. */
+  #onDue(ticket: Ticket): void {
+    const now = this.#clock.now();
+    if (this.#limit.isLimited || budgetAt(ticket, now).budgetMs < this.#latencyMs) return;
+    this.#acquisitions?.exempt.add(ticket);
+    this.#admit(now, 0);
+  }
+
+  /** Sends the exempt calls past the acquisitions that only the `AcquisitionLimit` holds. */
+  #overtake(now: number): void {
+    this.#limit.shed(now);
+    for (const ticket of this.#acquisitions?.exempt ?? []) {
+      if (!this.#admits(now)) break;
+      this.#acquisitions?.delete(ticket);
+      this.#send(ticket, now);
+    }
+    this.#scheduleCheck(now);
+  }
+
   /** Sends the waiting calls that the limit admits, and in any case until `minLoad` are in flight. */
   #admit(now: number, minLoad: number): void {
     const limit = this.#limit;
     for (let ticket = this.#oldest; ticket !== null; ticket = this.#oldest) {
       if (ticket.state === "waiting") {
         if (!this.#admits(now) && this.#inFlight >= minLoad) return this.#scheduleCheck(now);
+        const isHeld = this.#isFull && this.#acquisitions?.exempt.has(ticket) === false;
+        if (isHeld && this.#inFlight >= minLoad) return this.#overtake(now);
+        this.#acquisitions?.delete(ticket);
         if (!limit.isOpen && this.#shedder.sheds(ticket, this.#newest ?? ticket, limit.latencyMs, now)) {
           ticket.state = "ended";
           this.#shedAt = now;
