@@ -29,6 +29,8 @@ for (const sharedSession of [true, false]) {
     const failures = burst(q, COUNT, sharedSession ? {} : { timeoutMs: 60_000 });
     // A call that cannot wait must not take the burst with it.
     assert.equal(await world.runUntil(q.counter("a").add(1)), 1n);
+    await world.advance(TTL_MS);
+    held.assertHeld();
     assert.deepEqual(await world.runUntil(failures), []);
     held.assertHeld();
     assert.equal(Number(world.fence), COUNT + 1, "a grant was repeated");
