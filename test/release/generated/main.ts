@@ -53,10 +53,10 @@ function programs(): (seed: number) => Program {
   return flags.against === undefined ? drawn : against(versionIn("against"), drawn);
 }
 
-function versionIn(name: "defaults" | "against"): "0.6" | "0.7" {
+function versionIn(name: "defaults" | "against"): "0.6" | "0.7" | "0.8" {
   const value = flags[name];
-  if (value === "0.6" || value === "0.7") return value;
-  return refuse(`--${name} is ${JSON.stringify(value)}: use 0.6 or 0.7, or omit it`);
+  if (value === "0.6" || value === "0.7" || value === "0.8") return value;
+  return refuse(`--${name} is ${JSON.stringify(value)}: use 0.6, 0.7 or 0.8, or omit it`);
 }
 
 async function load(commit: string | undefined): Promise<Library> {

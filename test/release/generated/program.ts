@@ -37,9 +37,9 @@ export interface Program {
   readonly schema?: keyof typeof SCHEMAS;
   readonly waitsOnChangedPath?: boolean;
   /** The option of the workers' clients. The operator's client has none. */
-  readonly defaults?: "0.6" | "0.7";
+  readonly defaults?: "0.6" | "0.7" | "0.8";
   /** What a worker has while `defaults` is turned off. */
-  readonly otherDefaults?: "0.6" | "0.7";
+  readonly otherDefaults?: "0.6" | "0.7" | "0.8";
   /** Gives the type a rate that it never reaches. With `steps.retryWithinLimits`, every backoff then suspends its task. */
   readonly hasRate?: boolean;
   /** Whether the second worker turns `defaults` on or off. Each later worker reverses that. */

@@ -31,9 +31,9 @@ const ANY_VALUE = {
 export const OPTIONS: Record<string, (random: SeededRandom, library: MemoryLibrary, plan: Plan) => Partial<Settings>> =
   {
     "QuorateOptions.sessionTtlMs": () => ({ client: { sessionTtlMs: 4_000 } }),
-    "QuorateOptions.defaults": () => ({ client: { defaults: "0.6" } }),
+    "QuorateOptions.defaults": (random) => ({ client: { defaults: pick(random, ["0.8", "0.7", "0.6"] as const) } }),
     "QuorateOptions.outageTimeoutMs": () => ({ client: { outageTimeoutMs: 1_000 } }),
-    "TaskOptions.defaults": (random) => ({ type: { defaults: pick(random, ["0.5", "0.6"] as const) } }),
+    "TaskOptions.defaults": (random) => ({ type: { defaults: pick(random, ["0.5", "0.6", "0.7", "0.8"] as const) } }),
     "TaskOptions.stepErrors": (random) => ({ type: { stepErrors: pick(random, ["original", "copy"] as const) } }),
     "TaskOptions.onAmbiguity": (random) => ({ type: { onAmbiguity: pick(random, ["guess", "refuse"] as const) } }),
     "TaskOptions.singleAttemptShutdown": (random) => ({ type: { singleAttemptShutdown: pick(random, SHUTDOWNS) } }),
