@@ -103,6 +103,11 @@ export interface Replica {
    * leader. Must be called on the leader.
    */
   transferLeadership(to: MemberId): Promise<void>;
+  /**
+   * Takes a snapshot if history was compacted after the last one, and resolves when it is durable. Needs no quorum.
+   * Absent in a replica without storage.
+   */
+  defragment?(): Promise<void>;
   /** Registers a listener for changes of leader, role, epoch or membership. Returns a function that removes it. */
   onStatusChange(listener: () => void): () => void;
 }

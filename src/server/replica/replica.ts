@@ -238,6 +238,7 @@ export class GroupReplica implements Replica {
     this.#rpc.stop();
     this.#reconfigurations.stop();
     this.#transfers.stop();
+    this.#snapshots.defragmenter.stop();
     this.#snapshots.demote();
     this.#leaderTracker.notifyListeners();
   }
@@ -365,6 +366,10 @@ export class GroupReplica implements Replica {
     const done = this.#transfers.add(id, this.#options.callTimeoutMs);
     this.#step({ type: "transfer", id, to });
     await done;
+  }
+
+  defragment(): Promise<void> {
+    return this.#snapshots.defragmenter.run(this);
   }
 
   status(): ReplicaStatus {

@@ -66,7 +66,8 @@ export class SnapshotTaker {
   readonly #storage: SnapshotTarget;
   readonly #policy: SnapshotPolicy;
   readonly #logger: Logger;
-  readonly #taken: (meta: SnapshotMeta, bytes: number) => void;
+  readonly #taken: (meta: SnapshotMeta, bytes: number, compactRevision: number) => void;
+  readonly #postponed: ((error: unknown) => void) | undefined;
   readonly #failed: (error: Error) => void;
 
   constructor(options: {
@@ -75,7 +76,9 @@ export class SnapshotTaker {
     policy: SnapshotPolicy;
     usage?: () => LogUsage;
     logger: Logger;
-    taken: (meta: SnapshotMeta, bytes: number) => void;
+    taken: (meta: SnapshotMeta, bytes: number, compactRevision: number) => void;
+    /** Called when a snapshot was aborted and its retry has to wait. */
+    postponed?: (error: unknown) => void;
     failed: (error: Error) => void;
   }) {
     this.#clock = options.clock;
@@ -84,6 +87,7 @@ export class SnapshotTaker {
     this.#usage = options.usage;
     this.#logger = options.logger;
     this.#taken = options.taken;
+    this.#postponed = options.postponed;
     this.#failed = options.failed;
   }
 
@@ -174,7 +178,7 @@ export class SnapshotTaker {
       { index: meta.index, epoch: meta.epoch, bytes },
       `wrote snapshot at index ${meta.index}, ${bytes} bytes`,
     );
-    this.#taken(meta, bytes);
+    this.#taken(meta, bytes, image.compactRevision);
   }
 
   /**
@@ -186,6 +190,7 @@ export class SnapshotTaker {
     if (pauseMs === null) return this.#failed(isError(error) ? error : new Error(String(error)));
     this.#retryAt = this.#clock.now() + pauseMs;
     this.#logger.warn({ index: meta.index }, `aborted the snapshot at index ${meta.index}: ${String(error)}`);
+    if (pauseMs > 0) this.#postponed?.(error);
   }
 
   /** Aborts the snapshot in progress and waits for its cleanup. */

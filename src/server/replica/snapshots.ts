@@ -1,6 +1,6 @@
 /**
- * Coordinates a replica's snapshots: takes one when the log has grown, streams the newest to members that are too far
- * behind, and receives snapshots from the leader.
+ * Coordinates a replica's snapshots: takes one when the log has grown or a defragmentation needs it, streams the newest
+ * to members that are too far behind, and receives snapshots from the leader.
  */
 
 import type { MemberId } from "../../environment.ts";
@@ -8,6 +8,7 @@ import type { Input, SnapshotMeta, Status } from "../consensus/engine.ts";
 import { FrameKind } from "../peers/transport.ts";
 import type { Keyspace, KeyspaceImage } from "../state-machine/keyspace.ts";
 import type { ReplicaCounters } from "./counters.ts";
+import { Defragmenter } from "./defragmenter.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { decodeAck, decodeChunk, encodeAck } from "./snapshot-frames.ts";
 import { SnapshotReceiver } from "./snapshot-receiver.ts";
@@ -37,6 +38,7 @@ export interface SnapshotPorts {
 }
 
 export class Snapshots {
+  readonly defragmenter: Defragmenter;
   readonly #options: ReplicaOptions;
   readonly #ports: SnapshotPorts;
   readonly #taker: SnapshotTaker;
@@ -58,13 +60,18 @@ export class Snapshots {
     const { counters, step } = ports;
     this.#options = options;
     this.#ports = ports;
+    this.defragmenter = new Defragmenter(options.keyspace.compactRevision, logger);
     this.#taker = new SnapshotTaker({
       clock,
       storage: timedSnapshots(storage, clock, counters, "snapshot"),
       policy: options.snapshotPolicy,
       usage: () => this.#usage(),
       logger,
-      taken: (meta, bytes) => this.#taken(meta, bytes),
+      taken: (meta, bytes, compactRevision) => {
+        this.#taken(meta, bytes);
+        this.defragmenter.saved(compactRevision);
+      },
+      postponed: (error) => this.defragmenter.fail(error),
       failed: ports.failed,
     });
     this.#sender = new SnapshotSender({
@@ -121,6 +128,7 @@ export class Snapshots {
 
   tick(): void {
     this.#sender.tick();
+    if (this.defragmenter.needsSnapshot) this.#takeIfDue();
     if (this.#waiting.size === 0 || !this.#taker.isReady) return;
     for (const [to, index] of this.#waiting) this.send(to, index);
   }
@@ -164,6 +172,7 @@ export class Snapshots {
       `installed snapshot at index ${meta.index}`,
     );
     this.#taker.reset();
+    this.defragmenter.saved(this.#ports.keyspace().compactRevision);
     this.#release(meta.index);
   }
 
@@ -194,8 +203,10 @@ export class Snapshots {
 
   #takeIfDue(): void {
     const { meta, freeze } = this.#ports.applied();
-    if (this.#receiver.busy || this.#taker.busy || meta.index === 0 || this.#ports.isWithinEntry()) return;
-    if (!this.#isSnapshotRequested && !this.#taker.due) return;
+    if (this.#taker.busy || meta.index === 0 || this.#ports.isWithinEntry()) return;
+    const isDue = !this.#receiver.busy && (this.#isSnapshotRequested || this.#taker.due);
+    // A defragmentation does not wait for an incoming snapshot, whose sender may be gone.
+    if (!isDue && !this.defragmenter.needsSnapshot) return;
     this.#isSnapshotRequested = false;
     this.#taker.take(meta, freeze());
   }

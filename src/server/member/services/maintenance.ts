@@ -113,8 +113,10 @@ export function maintenanceMethods(context: ServiceContext, options: Maintenance
       const found = await hashing.hashAt(0, call);
       return { header: view.wireHeader(found.hashRevision), hash: found.hash };
     }),
-    // Defragmentation is a no-op: memory is allocated and freed per key, and compaction removes history.
-    unaryMethod("/etcdserverpb.Maintenance/Defragment", DefragmentRequestSchema, DefragmentResponseSchema, () => ({})),
+    unaryMethod("/etcdserverpb.Maintenance/Defragment", DefragmentRequestSchema, DefragmentResponseSchema, async () => {
+      await replica.defragment?.();
+      return {};
+    }),
     unaryMethod(
       "/etcdserverpb.Maintenance/MoveLeader",
       MoveLeaderRequestSchema,
