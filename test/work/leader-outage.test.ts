@@ -32,7 +32,7 @@ function failingWith(...errors) {
 for (const kind of ["plain", "ranked", "driver"]) {
   test(`${kind}: each error of an outage gives a warning and a new term`, async () => {
     const { world, keep, warned } = candidate(kind);
-    const codes = ["UNAVAILABLE", "TIMEOUT", "OUTCOME_UNKNOWN"];
+    const codes = ["UNAVAILABLE", "NO_LEADER", "TIMEOUT", "OUTCOME_UNKNOWN"];
     const fail = failingWith(...codes.map(errorOf));
     const terms = [];
     const lead = async (leadership, signal) => {

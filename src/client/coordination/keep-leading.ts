@@ -24,8 +24,8 @@ export type LeaderWork<L> = (leadership: L, signal: AbortSignal) => Promise<unkn
 /** Options for `keepLeading`. */
 export interface KeepLeadingOptions extends Pick<CallOptions, "signal"> {
   /**
-   * If the callback throws Quorate's `UNAVAILABLE`, `TIMEOUT` or `OUTCOME_UNKNOWN` while it leads, warns, resigns and
-   * campaigns again after a backoff, so the callback can run again. Default false, with which the call rejects.
+   * If the callback throws Quorate's `UNAVAILABLE`, `NO_LEADER`, `TIMEOUT` or `OUTCOME_UNKNOWN` while it leads, warns,
+   * resigns and campaigns again after a backoff, so the callback can run again. Default false, with which the call rejects.
    * From `defaults: "0.8"` on, the default is `true`.
    */
   readonly retryOnOutage?: boolean;

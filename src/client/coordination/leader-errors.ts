@@ -33,9 +33,9 @@ export function handleLeaderError(clock: Clock, { what, signal, state }: FailedT
   );
 }
 
-/** Returns true for the errors that `retryOnOutage` covers. */
+/** Returns true for the errors that `retryOnOutage` covers. `NO_LEADER` is the timeout of a cluster without a quorum. */
 export function isOutageError(error: unknown): boolean {
-  return hasCode(error, "UNAVAILABLE", "TIMEOUT", "OUTCOME_UNKNOWN");
+  return hasCode(error, "UNAVAILABLE", "NO_LEADER", "TIMEOUT", "OUTCOME_UNKNOWN");
 }
 
 export function warnOfRetry(clock: Clock, what: string, error: unknown): void {
