@@ -16,9 +16,9 @@ async function requestsOf(t, statuses) {
 }
 
 describe("round robin", { concurrency: true }, () => {
-  for (const [statuses, attempts] of [
-    [[204, 502], 3],
-    [[204, 502, 204], 2],
+  for (const { statuses, attempts } of [
+    { statuses: [204, 502], attempts: 3 },
+    { statuses: [204, 502, 204], attempts: 2 },
   ]) {
     test(`attempt ${attempts} reaches a healthy one of ${statuses.length} instances`, async (t) => {
       const requests = await requestsOf(t, statuses);

@@ -82,7 +82,7 @@ for (const [title, fault, withinMs, writes = SUBMIT, calls = SUBMIT] of [
   ],
   ["responds with 404", () => failureOf(GrpcStatus.unimplemented, "received HTTP status 404", "proxy"), 30_000],
   ["holds requests", () => Infinity, 45_000],
-]) {
+] as const) {
   test(`outageTimeoutMs ends only calls without a limit of their own if the proxy ${title}`, async (t) => {
     const { cluster, proxy, connect } = await setUp(t);
     const [fresh, used, other] = [await connect(), await connect(), await connect()];
@@ -112,7 +112,7 @@ for (const [title, fault] of [
   ["full", (method) => (method === put ? new QuotaRejection("full") : null)],
   ["slower than a request's timeout", () => 7_000],
   ["overloaded", (method) => (method === livenessProbe ? null : CallFailure.answered(status, message))],
-]) {
+] as const) {
   test(`a store that is ${title} is stalled, but in no outage`, async (t) => {
     const { cluster, proxy, connect } = await setUp(t);
     const q = await connect();

@@ -17,7 +17,7 @@ async function openSites({ api, load, q, name }) {
     hub: hub.map("prices"),
     keys,
     link: () => shop.sync(remote),
-    async hint(kind) {
+    hint: async (kind) => {
       const found = await collect(keys.range({ prefix: `replica///${name}//${kind}/` }));
       assert.equal(found.length, 1, `the number of "${kind}" hints`);
       return found[0];

@@ -141,7 +141,7 @@ class HttpParticipant implements Participant<HttpHandle> {
         idempotencyKey: `records/${crypto.randomUUID()}`,
         body: encodeBody(content),
         description: `${name}: ${path}`,
-        affinity: this.#affinities.get((content as Fields)["transaction"]),
+        affinity: this.#affinities.get(content["transaction"]),
       };
       return await this.#client.send(request, call);
     });
