@@ -201,7 +201,7 @@ async function build(
     isRemoved: (id) => replica?.keyspace.members.wasRemoved(id) ?? keyspace.members.wasRemoved(id),
     events: {
       frame: (from, _group, kind, payload) => replica?.frame(from, kind, payload),
-      frameProgress: (peer, direction) => replica?.frameProgress(peer, direction),
+      frameProgress: (peer, direction, incoming) => replica?.frameProgress(peer, direction, incoming),
       linkUp: (peer) => replica?.linkUp(peer),
       linkLost: (peer) => replica?.linkLost(peer),
       conflict: () => splitDetector.check(),
@@ -261,6 +261,7 @@ async function build(
     tickMs: tuning.tickMs,
     ticksWhileIdle: tuning.ticksWhileIdle,
     heartbeatMs: settings.heartbeatIntervalMs,
+    electionTimeoutMs,
     silence: silenceOptions(options.electionMs, settings.heartbeatIntervalMs, tuning),
     commitDelay: tuning.commitDelay,
     maxPendingCommands: tuning.maxPendingCommands,

@@ -120,7 +120,7 @@ export class Acceptor {
     describe: () => this.#events.describe(),
     up: (inbound, hello) => this.#register(inbound, hello),
     frame: (peer, group, kind, payload) => this.#events.frame(peer, group, kind, payload),
-    framePart: (peer, sequence) => this.#events.framePart(peer, sequence),
+    framePart: (peer, sequence, receivedBytes) => this.#events.framePart(peer, sequence, receivedBytes),
     receipt: (peer) => this.#events.receipt(peer),
     closed: (inbound) => this.#forget(inbound),
   };

@@ -107,6 +107,11 @@ export class FrameReader {
     return this.#payload.length;
   }
 
+  /** How many of `incompleteBytes` have arrived. */
+  get receivedBytes(): number {
+    return this.#payloadBytes;
+  }
+
   /** The sequence number of the next frame to be delivered. */
   get sequence(): number {
     return this.#sequence;

@@ -56,7 +56,7 @@ export interface InboundEvents {
   up(inbound: Inbound, hello: Hello): void;
   frame(peer: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
   /** Called when a part of the large frame `sequence` has arrived. Returns true if a receipt was sent. */
-  framePart(peer: MemberId, sequence: number): boolean;
+  framePart(peer: MemberId, sequence: number, receivedBytes: number): boolean;
   /** Called when the peer reports that it is receiving a large frame. */
   receipt(peer: MemberId): void;
   /** Called when the connection ends in any state, unless it was ended by `close`. */
@@ -208,7 +208,7 @@ export class Inbound {
     if (problem !== null) this.#end(`it sent ${problem}`);
     if (state.reader.incompleteBytes < LARGE_FRAME_BYTES) return;
     // The peer's own receipts wait behind this frame, so it gets its pongs without them.
-    if (this.#events.framePart(state.peer, state.reader.sequence)) this.#sendPong();
+    if (this.#events.framePart(state.peer, state.reader.sequence, state.reader.receivedBytes)) this.#sendPong();
   }
 
   #deadline(reason: string): Scheduled {

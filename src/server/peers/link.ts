@@ -22,7 +22,7 @@ import {
   reportsRemoval,
   validateResponse,
 } from "./handshake.ts";
-import type { FrameKind, LinkStatus, Peer } from "./transport.ts";
+import type { FrameKind, LinkStatus, PartialFrame, Peer } from "./transport.ts";
 
 type LinkState =
   /** Backing off until the `retry` timer fires. */
@@ -78,7 +78,7 @@ export interface LinkEvents {
   /** See `TransportEvents.conflict`. */
   conflict(): void;
   /** A large frame is arriving from the peer, which appears to be running. */
-  receiving(peer: MemberId): void;
+  receiving(peer: MemberId, frame: PartialFrame): void;
 }
 
 /**
@@ -193,7 +193,7 @@ export class Link {
   }
 
   /** Sends a receipt for a part of the peer's frame `sequence`, at most once per interval. Returns true if it did. */
-  sendReceipt(sequence: number, intervalMs: number): boolean {
+  sendReceipt(sequence: number, receivedBytes: number, intervalMs: number): boolean {
     const state = this.#state;
     const now = this.#context.clock.now();
     if (state.type !== "up" || !state.incoming.recordPart(sequence, now, intervalMs)) return false;
@@ -203,8 +203,9 @@ export class Link {
     if (state.incoming.isPongOverdue(now)) return true;
     // The pongs may be behind this frame in a queue of the network, where a new handshake would have to wait too.
     const { pingIntervalMs, maxMissedPings } = this.#context.limits;
-    if (now - state.incoming.startedAt >= (pingIntervalMs * maxMissedPings) / 2) state.received = true;
-    this.#events.receiving(this.#peer.id);
+    const elapsedMs = now - state.incoming.startedAt;
+    if (elapsedMs >= (pingIntervalMs * maxMissedPings) / 2) state.received = true;
+    this.#events.receiving(this.#peer.id, { bytes: receivedBytes, elapsedMs });
     return true;
   }
 

@@ -200,7 +200,7 @@ class Links implements PeerTransport {
   readonly #linkEvents: LinkEvents = {
     up: (peer) => this.#events.linkUp(peer),
     lost: (peer, reason) => this.#events.linkLost(peer, reason),
-    receiving: (peer) => this.#events.frameProgress?.(peer, "in"),
+    receiving: (peer, frame) => this.#events.frameProgress?.(peer, "in", frame),
     conflict: () => this.#events.conflict?.(),
     removed: (by) => this.#events.removed?.(by),
   };
@@ -225,8 +225,9 @@ class Links implements PeerTransport {
         }
         events.frame(peer, group, kind, payload);
       },
-      framePart: (peer, sequence) =>
-        receiptIntervalMs !== undefined && this.#links.get(peer)?.sendReceipt(sequence, receiptIntervalMs) === true,
+      framePart: (peer, sequence, receivedBytes) =>
+        receiptIntervalMs !== undefined &&
+        this.#links.get(peer)?.sendReceipt(sequence, receivedBytes, receiptIntervalMs) === true,
       receipt: (peer) => events.frameProgress?.(peer, "out"),
       connected: (peer, addresses) => this.#onPeerConnected(peer, addresses),
       disconnected: (peer) => this.#onInboundChanged(peer),

@@ -38,10 +38,16 @@ export interface TransportIdentity {
   readonly memberId: MemberId;
 }
 
+/** How much of a large incoming frame has arrived, and how long that took. */
+export interface PartialFrame {
+  readonly bytes: number;
+  readonly elapsedMs: number;
+}
+
 export interface TransportEvents {
   frame(from: MemberId, group: GroupId, kind: FrameKind, payload: Uint8Array): void;
   /** Called repeatedly while a large frame from the peer ("in") or to it ("out") is arriving, and the peer is running. */
-  frameProgress?(peer: MemberId, direction: "in" | "out"): void;
+  frameProgress?(peer: MemberId, direction: "in" | "out", incoming?: PartialFrame): void;
   /** Called when the link to the peer is up and can carry frames. */
   linkUp(peer: MemberId): void;
   /**

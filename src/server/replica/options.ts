@@ -42,6 +42,8 @@ export interface ReplicaOptions {
   readonly ticksWhileIdle?: boolean | undefined;
   /** The engine's heartbeat interval. Default: 100. */
   readonly heartbeatMs?: number;
+  /** The engine's election timeout. Default: 1,000. */
+  readonly electionTimeoutMs?: number;
   /** Enables failure detection before the election timeout. Default: null. */
   readonly silence?: SilenceOptions | null;
   readonly commitDelay: CommitDelayPolicy;

@@ -27,6 +27,7 @@ export const Operation = {
   revisionSamples: 8,
   history: 9,
   compactEarly: 10,
+  slowLeader: 11,
 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 

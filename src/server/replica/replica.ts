@@ -17,7 +17,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import type { Effects, Engine, Input, Refusal } from "../consensus/engine.ts";
-import { FrameKind } from "../peers/transport.ts";
+import { FrameKind, type PartialFrame } from "../peers/transport.ts";
 import type { AuthRegistry } from "../state-machine/auth/auth.ts";
 import type { CommandResult, Keyspace } from "../state-machine/keyspace.ts";
 import { WatchHub } from "../state-machine/watch-hub.ts";
@@ -42,7 +42,7 @@ import { Maintenance } from "./maintenance.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
 import { PeerMeter } from "./peer-meter.ts";
-import { PeerRpc } from "./peer-rpc.ts";
+import { Operation, PeerRpc, type RpcHandler } from "./peer-rpc.ts";
 import { Peers } from "./peers.ts";
 import { Proposer } from "./proposer.ts";
 import { Reads } from "./reads.ts";
@@ -51,6 +51,7 @@ import { RecoveredAuth } from "./recovered-auth.ts";
 import { Rejections } from "./rejections.ts";
 import { Scheduler } from "./scheduler.ts";
 import { SilenceLimits } from "./silence-limits.ts";
+import { SlowLeader } from "./slow-leader.ts";
 import { Snapshots } from "./snapshots.ts";
 import { StarvationMonitor } from "./starvation-monitor.ts";
 
@@ -92,6 +93,7 @@ export class GroupReplica implements Replica {
   readonly #scheduler: Scheduler;
   readonly #idle: IdleTicks;
   readonly #silence: SilenceLimits | null;
+  readonly #slowLeader: SlowLeader;
   #nextId = 1;
   #isIterating = false;
   /**
@@ -165,7 +167,12 @@ export class GroupReplica implements Replica {
       () => this.#leaderCalls,
       () => leader.carryOver,
     );
-    this.#rpc = new PeerRpc(options, new Map([...handlers, ...maintenance.handlers]));
+    this.#slowLeader = new SlowLeader(options, () => this.#rpc);
+    const handleProbe: RpcHandler = async (args) => this.#slowLeader.handleProbe(args);
+    this.#rpc = new PeerRpc(
+      options,
+      new Map([...handlers, ...maintenance.handlers, [Operation.slowLeader, handleProbe]]),
+    );
     const leader = leaderServices(this, options, {
       rpc: this.#rpc,
       step,
@@ -277,9 +284,10 @@ export class GroupReplica implements Replica {
     }
   }
 
-  frameProgress(peer: MemberId, direction: "in" | "out"): void {
+  frameProgress(peer: MemberId, direction: "in" | "out", incoming?: PartialFrame): void {
     if (this.#stopped || this.#history.conflictsWith(peer)) return;
     if (direction === "out") this.#snapshots.receipt(peer);
+    if (incoming !== undefined && !this.#slowLeader.recordProgress(peer, incoming)) return;
     this.#step({ type: "frameProgress", peer, direction });
   }
 
