@@ -41,7 +41,7 @@ for (const kind of ["plain", "ranked", "driver"]) {
       await fail();
     };
     await world.runUntil(keep(lead, ON));
-    assert.equal(terms.length, 4);
+    assert.equal(terms.length, codes.length + 1);
     assert.deepEqual(
       warned().map((warning) => /campaigns again.*?failed with (\w+)/.exec(warning)?.[1]),
       codes,
