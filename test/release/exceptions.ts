@@ -24,6 +24,20 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    unpromised: "The test checks doc comments in the release's own checkout, which lacks the option that 0.8 adds.",
+    tests: {
+      "80ea05e:test/arguments/default-comments.test.ts": [/^the doc comments of keepLeading\.retryOnOutage /],
+    },
+  },
+  {
+    conflict:
+      "0.6 limited calls after one slow response, and every burst to a lock backend, which failed calls that 0.5 " +
+      "completed. The limit now needs evidence of a queue. The current tests give it that, and assert the same.",
+    tests: {
+      "8c514f1:src/client/drivers/overload.test.ts": ["an abandoned claim counts as load until its request ends"],
+    },
+  },
+  {
     flaky: "The test also counts the connections that timeouts close before the limit begins, which depends on jitter.",
     tests: {
       "8c514f1:test/overload/consul.integration.test.ts": [
