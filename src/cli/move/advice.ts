@@ -10,6 +10,8 @@ export interface Outcome {
   readonly state: "checked" | "moved" | "already moved";
   readonly keys: number;
   readonly survey: Survey;
+  /** How far the operator must raise the revision of an etcd target. */
+  readonly bumpRevision?: number;
 }
 
 export function leftBehind(from: Location, to: Location, { files, state: { users, roles } }: Survey): string[] {
@@ -29,7 +31,8 @@ export function leftBehind(from: Location, to: Location, { files, state: { users
   return warnings;
 }
 
-export function describeOutcome(from: Location, to: Location, { state, keys, survey }: Outcome): string {
+export function describeOutcome(from: Location, to: Location, outcome: Outcome): string {
+  const { state, keys, survey } = outcome;
   const route = `from ${from.name} to ${to.name}`;
   if (state === "checked")
     return `would move ${formatCount(keys)} with ${formatByteSize(survey.bytes)} ${route}; nothing was changed\n`;
@@ -40,6 +43,7 @@ export function describeOutcome(from: Location, to: Location, { state, keys, sur
     from.kind === "cluster"
       ? "The source is not sealed: stop its members now, or a forgotten worker will repeat work there."
       : "The source is sealed, and keeps its data.",
+    ...etcdSteps(outcome),
     `In the application, use ${openingOf(to)}.`,
     "Also point read-only clients and replica links at the target, and restart them: the source receives no more updates.",
   ];
@@ -58,6 +62,17 @@ export function describeOutcome(from: Location, to: Location, { state, keys, sur
   if (survey.state.authEnabled && to.kind !== "postgres")
     lines.push("The source required authentication: confirm with quorate auth status that the target does.");
   return `${lines.join("\n")}\n`;
+}
+
+export function etcdSteps({ state, bumpRevision = 0 }: Outcome): string[] {
+  if (bumpRevision === 0) return [];
+  return [
+    `Before you start clients, raise etcd's revision${state === "moved" ? "" : " (unless you already have)"}, or FENCING TOKENS MAY GO BACKWARDS:`,
+    "  1. Run etcdctl snapshot save FILE against the target, and stop all its members.",
+    "  2. Recreate each member's data directory, adding its --data-dir, --name and --initial-* flags, with a new cluster token:",
+    `     etcdutl snapshot restore FILE --bump-revision ${bumpRevision} --mark-compacted`,
+    "  3. Start the members on the new directories.",
+  ];
 }
 
 function openingOf(to: Location): string {

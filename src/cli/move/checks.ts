@@ -72,8 +72,11 @@ function requireUnused({ from, to, seal, state: { contents, copy } }: Plan): voi
       to.kind === "postgres"
         ? "DROP SCHEMA ... CASCADE, if the schema holds nothing of yours"
         : 'quorate del "" --prefix, with its --endpoints';
+    const { change } = copy;
+    const finding = `a client ${change?.isCertain === false ? "may have" : "has"} written to the unfinished copy in ${to.name}${change === undefined ? "" : ` (${change.detail})`}`;
+    const unseal = seal?.isFinished === true ? `, run ${unsealCommand(from)},` : "";
     throw usageError(
-      `a client has written to the unfinished copy in ${to.name}, and copying again would lose those writes: stop that client and check what it did. Then empty the target (${how}) and run this command again, or ${remedy}`,
+      `${finding}, and copying again would lose its writes and undo its deletions: stop that client and check what it did. To discard its work, empty the target (${how})${unseal} and run this command again. To keep its work for inspection, ${remedy}`,
     );
   }
 }

@@ -14,6 +14,9 @@ import { countKeys, readUnfinishedCopy } from "./marker.ts";
 import type { MoveTarget, Transfer } from "./target.ts";
 import { verifyCopy } from "./verify.ts";
 
+const CANNOT_RAISE =
+  "FENCING TOKENS MAY GO BACKWARDS: the target has an older member, and cannot raise its revision. Before starting clients, upgrade all members, empty the target, unseal the source and move again";
+
 export function clusterTarget(connection: Connection, display: Display): MoveTarget {
   return {
     inspect: () =>
@@ -29,7 +32,14 @@ export function clusterTarget(connection: Connection, display: Display): MoveTar
         if (isEtcd && quotaBytes === 0)
           display.warn("the target does not report its quota: check its --quota-backend-bytes");
         const contents = keys === 0 ? null : formatCount(keys);
-        return { contents, copy: await readUnfinishedCopy(store), quotaBytes, bytesPerKey: RECORD_OVERHEAD_BYTES };
+        const etcd = isEtcd && { etcdRevision: (await Kv.on(store).if().commit()).revision };
+        return {
+          ...etcd,
+          contents,
+          copy: await readUnfinishedCopy(store),
+          quotaBytes,
+          bytesPerKey: RECORD_OVERHEAD_BYTES,
+        };
       }),
     fill: (transfer) => withCluster(connection, display.warn, (cluster) => fillCluster(cluster, transfer, display)),
   };
@@ -45,7 +55,14 @@ export async function fillCluster(cluster: Cluster, transfer: Transfer, display:
   display.begin("copying");
   const startedAt = performance.now();
   const { revision } = await Kv.on(store).if().commit();
-  await raiseRevision(cluster, automaticRevision(metadata, revision, warn), true);
+  const { isEtcd = false } = (await store.quota?.status()) ?? {};
+  // The step for etcd is part of the final instructions.
+  if (!isEtcd)
+    await raiseRevision(
+      { ...cluster, warn: () => warn(CANNOT_RAISE) },
+      automaticRevision(metadata, revision, warn),
+      true,
+    );
   const result = await restore(marker.guard(store), backup.read(), { overwrite: false, leases: metadata.leases });
   // The verification accounts for skipped keys, and no IDs were issued after this backup.
   warnAbout({ ...result, skipped: 0, hasBlockIds: false }, warn);

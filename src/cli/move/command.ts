@@ -4,7 +4,7 @@ import { addClientOptions, createCommandContext } from "../client-options.ts";
 import { setHelp } from "../commands/help.ts";
 import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
-import type { Terminal } from "../terminal.ts";
+import { type Terminal, warn } from "../terminal.ts";
 
 interface MoveFlags {
   readonly from: string;
@@ -37,13 +37,18 @@ export function addMove(program: Command, terminal: Terminal): void {
     const { from, to } = (await import("./location.ts")).locationsOf(command, terminal, flags);
     if (from.kind === "directory") (await import("../serve/heap.ts")).raiseHeapLimit();
     const { move } = await import("./move.ts");
-    const { describeOutcome } = await import("./advice.ts");
+    const { describeOutcome, etcdSteps } = await import("./advice.ts");
     const outcome = await move(from, to, flags, terminal);
     const { state, keys } = outcome;
+    // A table or JSON has no instructions, so the step that protects fencing tokens goes to standard error.
+    const withSteps = <T>(output: T): T => {
+      for (const line of etcdSteps(outcome)) warn(terminal, line);
+      return output;
+    };
     print({
       plain: () => Buffer.from(describeOutcome(from, to, outcome)).toString("latin1"),
-      table: () => table(["FROM", "TO", "STATE", "KEYS"], [[from.name, to.name, state, String(keys)]]),
-      json: () => ({ from: from.name, to: to.name, state, keys }),
+      table: () => withSteps(table(["FROM", "TO", "STATE", "KEYS"], [[from.name, to.name, state, String(keys)]])),
+      json: () => withSteps({ from: from.name, to: to.name, state, keys }),
     });
   });
 }

@@ -4,6 +4,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { onInterruption } from "../backup/interruption.ts";
+import { automaticRevision } from "../backup/revision.ts";
 import { callError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
 import { causeOf, leftBehind, type Outcome, waysOut } from "./advice.ts";
@@ -40,7 +41,9 @@ export async function move(from: Location, to: Location, options: MoveOptions, t
     throw error;
   });
   const plan = { from, to, survey, seal, state };
-  if (hasMoved(plan)) return { state: "already moved", keys: survey.keys, survey };
+  const bumpRevision =
+    state.etcdRevision === undefined ? 0 : revisionBump(survey.revision, state.etcdRevision, display);
+  if (hasMoved(plan)) return { state: "already moved", keys: survey.keys, survey, bumpRevision };
   checkSource(plan);
   await source.requireSealable?.();
   for (const warning of leftBehind(from, to, survey)) display.warn(warning);
@@ -74,12 +77,16 @@ export async function move(from: Location, to: Location, options: MoveOptions, t
         await source.seal?.({ moveId, target: to.name, isFinished: true });
       },
     });
-    return { state: "moved", keys, survey };
+    return { state: "moved", keys, survey, bumpRevision };
   } catch (error) {
     // Sealing itself may have failed.
     if (mayBeSealed) mayBeSealed = await source.readSeal().then(Boolean, () => true);
     throw callError(`${causeOf(error)}. ${waysOut(from, mayBeSealed)}`);
   }
+}
+
+function revisionBump(source: number, target: number, { warn }: Display): number {
+  return Math.max(0, automaticRevision({ revision: source, savedAt: Date.now() }, target, warn) - target);
 }
 
 function targetAt(to: Location, { quotaBackendBytes = 0 }: MoveOptions, display: Display): MoveTarget {

@@ -1,5 +1,6 @@
 /** Moves a store into a PostgreSQL schema. */
 import type { AdminConnection } from "../../client/backends/postgres/admin/admin-connection.ts";
+import type { Loader } from "../../client/backends/postgres/admin/loader.ts";
 import { bytesOf } from "../../client/backends/postgres/store/wire.ts";
 import { formatCount, type SavedKey } from "../backup/format.ts";
 import { usageError } from "../failure.ts";
@@ -7,7 +8,7 @@ import { connectAdmin, connectPostgres } from "../postgres/connect.ts";
 import { restorePostgres } from "../postgres/restore.ts";
 import type { PostgresTarget } from "../postgres/target.ts";
 import type { Display } from "./display.ts";
-import { describeCopy, MARKER_KEY } from "./marker.ts";
+import { describeCopy, MARKER_KEY, readUnfinishedCopy } from "./marker.ts";
 import type { MoveTarget, TargetState, Transfer } from "./target.ts";
 import { verifyCopy } from "./verify.ts";
 
@@ -19,17 +20,28 @@ export function schemaTarget(postgres: PostgresTarget, display: Display): MoveTa
   return { inspect: () => inspect(postgres), fill: (transfer) => fill(postgres, transfer, display) };
 }
 
-/** Uses SQL, because a client would create the schema. */
+function clientOptions({ options }: PostgresTarget): { readonly timeoutMs: number } {
+  return { timeoutMs: Math.max(MIN_TIMEOUT_MS, options.timeoutMs) };
+}
+
 async function inspect(postgres: PostgresTarget): Promise<TargetState> {
+  const state = await inspectTables(postgres);
+  if (state.copy === null || state.copy.isUsed) return state;
+  await using q = await connectPostgres(postgres, clientOptions(postgres));
+  return { ...state, copy: await readUnfinishedCopy(q.store, true) };
+}
+
+/** Uses SQL, because a client would create the schema. */
+async function inspectTables(postgres: PostgresTarget): Promise<TargetState> {
   using admin = await connectAdmin(postgres);
   if ((await admin.version()) === 0) {
     await requireCreatable(admin, postgres);
     return EMPTY;
   }
   const { id: s } = admin.schema;
-  const [[keys, rows, marker, isUsed] = []] = await admin.query(
-    `SELECT keys, (SELECT count(*) FROM ${s}.inbox), marker.value, newest > marker.mod_revision
-     FROM (SELECT count(*) AS keys, max(mod_revision) AS newest FROM ${s}.kv) totals
+  const [[keys, rows, marker] = []] = await admin.query(
+    `SELECT keys, (SELECT count(*) FROM ${s}.inbox), marker.value
+     FROM (SELECT count(*) AS keys FROM ${s}.kv) totals
      LEFT JOIN ${s}.kv marker ON marker.key = $1`,
     [Buffer.from(MARKER_KEY)],
   );
@@ -37,7 +49,7 @@ async function inspect(postgres: PostgresTarget): Promise<TargetState> {
   return {
     ...EMPTY,
     contents: keys === "0" ? formatCount(Number(rows), "inbox row") : formatCount(Number(keys)),
-    copy: marker ? describeCopy(bytesOf(marker).toString("latin1"), isUsed === "t" || rows !== "0") : null,
+    copy: marker ? describeCopy(bytesOf(marker).toString("latin1"), rows !== "0") : null,
   };
 }
 
@@ -59,12 +71,10 @@ async function requireCreatable(admin: AdminConnection, { text }: PostgresTarget
 
 async function fill(postgres: PostgresTarget, transfer: Transfer, display: Display): Promise<number> {
   const { marker } = transfer;
-  const options = { timeoutMs: Math.max(MIN_TIMEOUT_MS, postgres.options.timeoutMs) };
+  const options = clientOptions(postgres);
   {
     await using q = await connectPostgres(postgres, options);
-    await marker.claim(q.store, transfer.hasCopy);
-    // The restore needs an empty schema, and commits the marker together with the keys.
-    await marker.remove(q.store);
+    await marker.claim(q.store, transfer.hasCopy, true);
   }
   const backup = await transfer.take();
   const marked = async function* (): AsyncGenerator<SavedKey, void, undefined> {
@@ -73,13 +83,16 @@ async function fill(postgres: PostgresTarget, transfer: Transfer, display: Displ
       newest = Math.max(newest, saved.modRevision ?? saved.createRevision);
       yield saved;
     }
+    // Replaces the marker in the transaction that loads the keys.
     yield { key: MARKER_KEY, value: marker.value, version: 1, createRevision: newest + 1, lease: 0n };
   };
 
   display.begin("copying");
   const startedAt = performance.now();
+  const checkContents = async (loader: Loader): Promise<void> =>
+    marker.requireClaimed(await loader.countKeys(), await loader.get(MARKER_KEY));
   // Its warnings are about what happened after a backup, and nothing has.
-  await restorePostgres(postgres, backup.metadata, marked, { users: false }, () => undefined);
+  await restorePostgres(postgres, backup.metadata, marked, { users: false, checkContents }, () => undefined);
 
   display.begin("verifying");
   await using q = await connectPostgres(postgres, options);

@@ -5,6 +5,7 @@ import type { Source } from "../backup/save.ts";
 import { MARKER_KEY } from "./marker.ts";
 
 export interface Survey {
+  readonly revision: number;
   readonly keys: number;
   /** The size of all keys and values. */
   readonly bytes: number;
@@ -14,7 +15,14 @@ export interface Survey {
 }
 
 export async function surveyOf(source: Source): Promise<Survey> {
-  const survey = { keys: 0, bytes: 0, files: 0, isUnfinishedCopy: false, state: source.state };
+  const survey = {
+    revision: source.revision,
+    keys: 0,
+    bytes: 0,
+    files: 0,
+    isUnfinishedCopy: false,
+    state: source.state,
+  };
   for await (const saved of source.keys()) {
     const { key, value } = saved;
     survey.keys++;

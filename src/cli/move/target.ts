@@ -8,6 +8,8 @@ export interface TargetState {
   readonly copy: UnfinishedCopy | null;
   /** Whether it is a directory that an interrupted command has left, which no member can have opened. */
   readonly isStaged?: boolean;
+  /** Set if it is etcd, whose revision only etcdutl can raise. */
+  readonly etcdRevision?: number;
   /** 0 or less if there is no quota, or it is unknown. */
   readonly quotaBytes: number;
   /** What the quota counts for each key, apart from the key and its value. */

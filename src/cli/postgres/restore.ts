@@ -16,12 +16,17 @@ import type { PostgresTarget } from "./target.ts";
 
 const BATCH_KEYS = 2_000;
 
+interface LoadOptions extends RestoreFlags {
+  /** Replaces the check that the schema is empty. It runs under the write lock. */
+  readonly checkContents?: (loader: Loader) => Promise<void>;
+}
+
 /** @param read starts a pass over the backup's keys */
 export async function restorePostgres(
   target: PostgresTarget,
   backup: BackupMetadata,
   read: () => AsyncIterable<SavedKey>,
-  flags: RestoreFlags,
+  flags: LoadOptions,
   warn: (message: string) => void,
 ): Promise<{ keys: number; users: number; roles: number }> {
   if (flags.users === true)
@@ -37,7 +42,8 @@ export async function restorePostgres(
   }
   using admin = await connectAdmin(target);
   const loader = await Loader.begin(admin);
-  const existing = flags.merge === true ? 0 : await loader.countKeys();
+  await flags.checkContents?.(loader);
+  const existing = flags.merge === true || flags.checkContents !== undefined ? 0 : await loader.countKeys();
   if (existing > 0) {
     throw usageError(
       `the schema ${admin.schema.id} has ${formatCount(existing)}: restore into another --schema, and give clients that schema option. ${MERGE_RISK}`,

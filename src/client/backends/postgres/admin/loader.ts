@@ -4,7 +4,7 @@ import { nodeRandom } from "../../../../shared/node/random.ts";
 import { textOf } from "../../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId } from "../../../../shared/wire/kv.ts";
 import { hasCode } from "../../../context/operation-context.ts";
-import { byteaArray, MAX_KEY_BYTES, NO_END, numberArray } from "../store/wire.ts";
+import { byteaArray, bytesOf, MAX_KEY_BYTES, NO_END, numberArray } from "../store/wire.ts";
 import type { AdminConnection } from "./admin-connection.ts";
 
 const LEASES_PER_STATEMENT = 10_000;
@@ -33,6 +33,12 @@ export class Loader {
 
   async countKeys(): Promise<number> {
     return Number((await this.#connection.query(`SELECT count(*) FROM ${this.#connection.schema.id}.kv`))[0]?.[0]);
+  }
+
+  async get(key: ByteString): Promise<ByteString | null> {
+    const text = `SELECT value FROM ${this.#connection.schema.id}.kv WHERE key = $1`;
+    const [[value] = []] = await this.#connection.query(text, [Buffer.from(key, "latin1")]);
+    return value ? bytesOf(value).toString("latin1") : null;
   }
 
   /** Returns the ID of a lease whose TTL starts at the commit. */
