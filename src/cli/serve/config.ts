@@ -15,6 +15,8 @@ export type LogFormat = "json" | "console";
 
 /** The member's options and logging settings. */
 export interface ServeConfig extends Omit<MemberOptions, "logger"> {
+  /** True if `quotaBackendBytes` was not set. The member's memory then limits the data too. */
+  readonly hasDefaultQuota?: boolean;
   readonly logLevel: LogLevel;
   readonly logFormat: LogFormat;
   readonly logOutputs?: readonly string[];
@@ -53,6 +55,7 @@ export function serveConfig(settings: Settings, report: Report = failFast, hasDa
     snapshotCount: read.integer("snapshot-count"),
     snapshotCatchupEntries: read.integer("snapshot-catchup-entries"),
     quotaBackendBytes: read.integer("quota-backend-bytes"),
+    hasDefaultQuota: !read.has("quota-backend-bytes"),
     // Either setting turns early compaction off, even if it is 0.
     ...(read.has("history-budget-bytes") || read.has("auto-compaction-retention")
       ? { historyBudgetBytes: read.integer("history-budget-bytes") }

@@ -59,6 +59,7 @@ export async function runServe(
     logOutputs: _outputs,
     enableLogRotation: _rotate,
     logRotationConfigJson: _rotation,
+    hasDefaultQuota = false,
     ...options
   } = config;
   const write = openLogOutputs(config);
@@ -91,7 +92,7 @@ export async function runServe(
   }
   let member: ServedMember;
   try {
-    member = await startMember({ ...options, logger });
+    member = await startMember({ ...options, ...(hasDefaultQuota ? { quotaBackendBytes: 0 } : {}), logger });
   } catch (error) {
     // Also log the error, because an operator who sends logs elsewhere may never see standard error.
     if (config.logOutputs?.some((name) => name !== "default" && name !== "stderr"))

@@ -10,7 +10,8 @@
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { CallFailure } from "./channel.ts";
 
-const QUORATE_REMEDY = "delete keys, or raise --quota-backend-bytes";
+const QUORATE_REMEDY =
+  "delete keys, or raise --quota-backend-bytes (raise the members' memory instead if the leader logs that its memory is full)";
 const ETCD_REMEDY =
   "etcd counts old revisions against its quota and does not compact them by default; run `etcdctl compact <revision>`, " +
   "`etcdctl defrag --cluster` and `etcdctl alarm disarm`, then start etcd with --auto-compaction-retention or a larger " +

@@ -79,6 +79,7 @@ export interface MemberOptions {
    * addition to the key and value, which leaves space to delete it. A directory that is already above its quota opens,
    * and allows reads and deletes.
    *
+   * With the default, `startMember()` and `quorate serve` also refuse new data when the leader's memory is full.
    * A value that you set is used even if it does not fit, with a warning to `logger`. `quorate serve` likewise keeps
    * its flags and warns.
    */

@@ -1,8 +1,8 @@
 /**
  * Fits a member into its memory limits. Local buffers are always scaled down to fit. A configured quota or history
  * budget is left unchanged, because clients must see the same results whichever member leads. `start()` and `quorate
- * dev` scale down the default quota and history budget. Other members keep the defaults, and compact early at their
- * memory ceiling.
+ * dev` scale down the default quota and history budget. Other members keep the defaults, and at their memory ceiling
+ * they compact early and refuse new data.
  */
 import type { MemoryCeiling, MemoryGuardOptions } from "../replica/memory-guard.ts";
 import { RECORD_OVERHEAD_BYTES } from "../state-machine/record.ts";
@@ -94,13 +94,13 @@ function memoryCeiling({ total, heap }: MemoryLimits): MemoryCeiling {
   };
 }
 
-/** Allows early compaction only if neither a history budget nor a retention is configured. */
+/** Allows early compaction only if neither a history budget nor a retention is configured. A configured quota replaces the memory limit on data. */
 export function memoryGuardOptions(
-  { historyBudgetBytes, autoCompaction }: Pick<MemberOptions, "historyBudgetBytes" | "autoCompaction">,
+  { quotaBackendBytes, historyBudgetBytes, autoCompaction }: DataLimits & Pick<MemberOptions, "autoCompaction">,
   { memoryCeiling: ceiling }: Partial<MemberTuning>,
 ): MemoryGuardOptions | null {
   const mayCompact = historyBudgetBytes === undefined && (autoCompaction?.mode ?? "off") === "off";
-  return ceiling === undefined ? null : { ...ceiling, mayCompact };
+  return ceiling === undefined ? null : { ...ceiling, mayCompact, limitsData: !quotaBackendBytes };
 }
 
 /** Caps each buffer at 1/16 of the limit. The cap is at least 8 MiB, and at least four times `maxRequestBytes`. */

@@ -13,6 +13,8 @@ import { CommandKind, decodeCommand, kindOf } from "../state-machine/command.ts"
 import { type CommandResult, type Keyspace, KeyspaceLoader } from "../state-machine/keyspace.ts";
 import { type BatchId, decodeBatch, entryWeight, MIN_COMMAND_WEIGHT } from "./batch.ts";
 import { ReplicaCounters } from "./counters.ts";
+import type { MemoryCeiling } from "./memory-guard.ts";
+import { refusalError } from "./refused-deletion.ts";
 
 /** Time limit of one slice. The remaining entries are applied in the next event-loop iteration. */
 const SLICE_MS = 8;
@@ -68,6 +70,7 @@ export class Applier {
   /** The time at which the last command finished. */
   #now = 0;
   readonly #sliceBytes: number;
+  readonly #heapCeiling: number;
   #installing = false;
   /** A loaded snapshot that is newer than the requested one. It is held back until the engine has reached its index. */
   #newerSnapshot: LoadedSnapshot | null = null;
@@ -91,7 +94,9 @@ export class Applier {
     counters?: ReplicaCounters;
     /** See `ReplicaOptions.maxBacklogBytes`. One slice applies at most about a quarter of this amount. */
     maxBacklogBytes?: number;
+    memoryGuard?: MemoryCeiling | null;
   }) {
+    this.#heapCeiling = options.memoryGuard?.heapBytes ?? Number.POSITIVE_INFINITY;
     this.#sliceBytes = (options.maxBacklogBytes ?? Number.POSITIVE_INFINITY) / 4;
     this.#counters = options.counters ?? new ReplicaCounters();
     this.#clock = options.clock;
@@ -162,6 +167,7 @@ export class Applier {
     if (this.#installing || this.#next === this.#work.length) return false;
     const startedAt = this.#clock.now();
     this.#indexAtBoundary = this.index;
+    this.#keyspace.sweepAbove(this.#heapCeiling);
     const leftAfterSlice = this.#queuedBytes - this.#sliceBytes;
     let elapsed = 0;
     while (this.#next < this.#work.length) {
@@ -282,6 +288,8 @@ export class Applier {
       if (revoke.type === "leaseRevoke") this.#events.leaseRevoked(revoke.id);
     } else if (kind === CommandKind.memberUpdate || kind === CommandKind.memberAttributes) {
       this.#events.membersChanged();
+    } else if (kind === CommandKind.compact && result.type === "error") {
+      return { ...result, error: refusalError(command) ?? result.error };
     }
     return result;
   }

@@ -6,6 +6,8 @@ import type { Logger } from "../../environment.ts";
 import { AlarmType } from "../state-machine/alarms.ts";
 import { clusterCommand } from "../state-machine/command.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
+import type { MemoryGuardOptions } from "./memory-guard.ts";
+import { freeBytes, memoryAdvice } from "./memory-usage.ts";
 import { RevisionSamples } from "./revision-samples.ts";
 
 /** A policy for compacting old revisions automatically, in addition to the history budget. */
@@ -23,6 +25,8 @@ export interface CompactorOptions {
   readonly quotaBytes: number;
   /** Bytes counted against the quota for each key, in addition to its size. Default: 0. */
   readonly keyReserveBytes?: number;
+  /** Set if memory limits the data too. */
+  readonly memory?: MemoryGuardOptions | null;
 }
 
 /** The NOSPACE alarm is cleared when live data falls below this fraction of the quota. */
@@ -72,10 +76,13 @@ export class Compactor {
     this.#proposedRevision = -1;
   }
 
-  #checkQuota({ liveBytes, keyCount, alarms }: Keyspace): void {
-    const { quotaBytes, keyReserveBytes = 0 } = this.#options;
+  #checkQuota(keyspace: Keyspace): void {
+    const { liveBytes, keyCount, alarms } = keyspace;
+    const { quotaBytes, keyReserveBytes = 0, memory = null } = this.#options;
+    const fillsMemory = memory !== null && freeBytes(memory, keyspace, ALARM_CLEAR_FRACTION) <= 0;
     const raised = alarms.list().filter(({ alarm }) => alarm === AlarmType.noSpace);
-    const hasFreeSpace = quotaBytes > 0 && liveBytes + keyCount * keyReserveBytes < quotaBytes * ALARM_CLEAR_FRACTION;
+    const hasFreeSpace =
+      !fillsMemory && quotaBytes > 0 && liveBytes + keyCount * keyReserveBytes < quotaBytes * ALARM_CLEAR_FRACTION;
     if (hasFreeSpace) {
       for (const { memberId, alarm } of raised)
         this.#propose(clusterCommand({ type: "alarm", action: "deactivate", memberId, alarm }));
@@ -84,7 +91,9 @@ export class Compactor {
     if (isFull === this.#loggedQuotaReached) return;
     this.#loggedQuotaReached = isFull;
     const advice = "delete keys, or start all members with a larger --quota-backend-bytes";
-    const full = `live data reached the quota of ${quotaBytes} bytes, so writes are rejected: ${advice}`;
+    const full = fillsMemory
+      ? `the leader's memory is full, with ${liveBytes} bytes of live data, so writes are rejected: ${memoryAdvice(memory)}`
+      : `live data reached the quota of ${quotaBytes} bytes, so writes are rejected: ${advice}`;
     if (isFull) this.#logger.warn({ liveBytes, quotaBytes }, full);
     else this.#logger.info({ liveBytes, quotaBytes }, "live data is below the quota again: accepting writes");
   }

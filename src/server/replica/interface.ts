@@ -50,6 +50,8 @@ export interface CallOptions {
 export interface ProposeOptions extends CallOptions {
   /** Execute the command only in this epoch. In any other epoch it fails with `leader changed`. */
   readonly onlyInEpoch?: number;
+  /** Propose the command ahead of those that are waiting on this member. */
+  readonly isUrgent?: boolean;
   /**
    * Receives the result if the command is applied on this member after `done` has reported a timeout. It might not be
    * called if a snapshot is installed in between.

@@ -1,10 +1,14 @@
 /** The periodic work that limits a replica's memory: compacting history, and dropping log entries that every member has. */
 
 import type { Input } from "../consensus/engine.ts";
+import { AlarmType } from "../state-machine/alarms.ts";
+import { clusterCommand } from "../state-machine/command.ts";
 import { Compactor } from "./compactor.ts";
 import type { Replica } from "./interface.ts";
 import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
+import { MemoryAdmission } from "./memory-admission.ts";
 import { MemoryGuard } from "./memory-guard.ts";
+import { MemoryWarnings } from "./memory-usage.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Operation, type PeerRpc, type RpcHandler } from "./peer-rpc.ts";
 import { SampleFetcher, samplesHandler } from "./sample-fetcher.ts";
@@ -18,26 +22,33 @@ export interface MaintenancePorts {
 
 export class Maintenance {
   readonly trimmer: LogTrimmer;
+  readonly admission: MemoryAdmission | null;
   /** The handlers of the requests that other members' maintenance sends. */
   readonly handlers: readonly [Operation, RpcHandler][];
   readonly #replica: Replica;
   readonly #isLeader: () => boolean;
   readonly #compactor: Compactor;
   readonly #memoryGuard: MemoryGuard | null;
+  readonly #memoryWarnings: MemoryWarnings | null;
   readonly #sampleFetcher: SampleFetcher | null;
 
   constructor(replica: Replica, options: ReplicaOptions, { rpc, step, leaderEpoch }: MaintenancePorts) {
     this.#replica = replica;
     this.#isLeader = () => leaderEpoch() !== 0;
-    this.#compactor = new Compactor(
-      options.compactor,
-      (command) => replica.propose(command, () => {}, { onlyInEpoch: leaderEpoch() }),
-      options.environment.logger,
-    );
+    const { memoryGuard = null, engine, environment, memberId, callTimeoutMs } = options;
+    // The clients' commands that are already waiting could exhaust a limited memory.
+    const propose = (command: Uint8Array, done: () => void = () => {}): void =>
+      replica.propose(command, done, { onlyInEpoch: leaderEpoch(), isUrgent: memoryGuard !== null });
+    const raiseAlarm = (done: () => void): void =>
+      propose(clusterCommand({ type: "alarm", action: "activate", memberId, alarm: AlarmType.noSpace }), done);
+    const memory = memoryGuard?.limitsData === true ? memoryGuard : null;
+    this.#compactor = new Compactor({ ...options.compactor, memory }, propose, environment.logger);
+    this.#memoryWarnings = memory && new MemoryWarnings(memory, environment.logger);
+    this.admission =
+      memoryGuard && new MemoryAdmission(memoryGuard, { keyspace: () => replica.keyspace, leaderEpoch, raiseAlarm });
     this.trimmer = new LogTrimmer(options, rpc, step);
     const { samples } = this.#compactor;
     this.#sampleFetcher = samples === null ? null : new SampleFetcher(samples, options, rpc);
-    const { memoryGuard, engine, environment, memberId, callTimeoutMs } = options;
     const compactEarly = (revision: unknown): void => {
       if (!this.#isLeader() || memoryGuard?.mayCompact !== true) return;
       if (typeof revision === "number" && Number.isInteger(revision) && revision <= replica.keyspace.revision)
@@ -66,6 +77,7 @@ export class Maintenance {
     this.#sampleFetcher?.tick(now);
     if (this.#isLeader()) this.#compactor.tick(now, this.#replica.keyspace);
     this.#memoryGuard?.tick(now, this.#replica.keyspace);
+    this.#memoryWarnings?.tick(this.#replica.keyspace);
   }
 
   /** Called when this member is not the leader. */

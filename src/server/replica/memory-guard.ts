@@ -19,6 +19,8 @@ export interface MemoryCeiling {
 export interface MemoryGuardOptions extends MemoryCeiling {
   /** If false, the member only warns. */
   readonly mayCompact: boolean;
+  /** If true, the member warns as its memory fills, and refuses new data while it leads and its memory is full. */
+  readonly limitsData?: boolean;
 }
 
 const RETRY_MS = 100;
@@ -43,7 +45,7 @@ export class MemoryGuard {
     const { liveBytes, historyBytes } = keyspace;
     if (keyspace.heapBytes <= heapBytes && liveBytes + historyBytes <= totalBytes) return;
     if (this.#requestedRevision > keyspace.compactRevision && now < this.#retryAt) return;
-    const revision = keyspace.compactionTarget(minHistoryBytes, historyBytes / 2);
+    const revision = keyspace.compactionTarget(minHistoryBytes, historyBytes / 2) ?? this.#pastDeletions(keyspace);
     if (revision === null) return;
     this.#requestedRevision = revision;
     this.#retryAt = now + RETRY_MS;
@@ -59,5 +61,11 @@ export class MemoryGuard {
       `${historyBytes} bytes of history and ${liveBytes} of live data nearly fill this member's memory, ${action}: ` +
         "raise its memory or heap limit, or start all members with a lower --history-budget-bytes",
     );
+  }
+
+  /** Returns the revision that frees a large deletion at the compacted revision, or null if there is none. */
+  #pastDeletions({ floorHeapBytes, historyBytes, compactRevision, revision }: Keyspace): number | null {
+    const isLarge = floorHeapBytes + historyBytes > this.#options.minHistoryBytes;
+    return isLarge && compactRevision < revision ? compactRevision + 1 : null;
   }
 }

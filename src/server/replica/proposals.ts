@@ -21,6 +21,9 @@ import type { CommandResult } from "../state-machine/keyspace.ts";
 import { MAX_BATCH_BYTES, sizeInBatch } from "./batch.ts";
 import type { ProposeOptions } from "./interface.ts";
 
+/** The `order` of a command that goes ahead of the others. */
+const URGENT = -1;
+
 export interface PendingCommand {
   readonly command: Uint8Array;
   readonly done: (result: CommandResult) => void;
@@ -81,6 +84,10 @@ export class Proposals {
     return this.#waiting.length > 0;
   }
 
+  get hasUrgent(): boolean {
+    return this.hasWaiting && this.#waiting[0]?.order === URGENT;
+  }
+
   get hasInFlight(): boolean {
     return this.#inFlight.size > 0;
   }
@@ -93,14 +100,14 @@ export class Proposals {
     command: Uint8Array,
     done: (result: CommandResult) => void,
     deadline: number,
-    { onlyInEpoch, late }: ProposeOptions = {},
+    { onlyInEpoch, late, isUrgent }: ProposeOptions = {},
   ): boolean {
     const isFull = this.#count >= this.#limits.maxCommands || this.#bytes + command.length > this.#limits.maxBytes;
     // The leader's own commands (compaction and lease expiry) free memory, so they are accepted even during an
     // overload.
     if (isFull && onlyInEpoch === undefined) return false;
-    const order = this.#nextOrder++;
-    this.#waiting.push({
+    const order = isUrgent === true ? URGENT : this.#nextOrder++;
+    const pending: PendingCommand = {
       command,
       done,
       deadline,
@@ -108,7 +115,9 @@ export class Proposals {
       late: late ?? null,
       order,
       isCompleted: false,
-    });
+    };
+    if (isUrgent === true) this.#waiting.unshift(pending);
+    else this.#waiting.push(pending);
     this.#count++;
     this.#bytes += command.length;
     if (deadline < this.#nextDeadline) this.#nextDeadline = deadline;

@@ -15,6 +15,7 @@ import { type Backlog, CommitDelay, isFullRound } from "./commit-delay.ts";
 import type { ReplicaCounters } from "./counters.ts";
 import { encodeForwardHeader, type ForwardedBatch } from "./forward-frame.ts";
 import type { ProposeOptions } from "./interface.ts";
+import type { MemoryAdmission } from "./memory-admission.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { ForwardDeduplicator, Proposals } from "./proposals.ts";
 import { WatcherHint } from "./watcher-hint.ts";
@@ -38,6 +39,8 @@ type SubmittedBatch = { readonly type: "own"; readonly sequence: number } | Queu
 export interface ProposerPorts {
   readonly nextId: () => number;
   readonly watchers: () => number;
+  /** Returns null if memory is unlimited. */
+  readonly admission: () => MemoryAdmission | null;
   readonly step: (input: Input) => void;
   /** Schedules a call of `feed`. */
   readonly wake: () => void;
@@ -64,6 +67,8 @@ export class Proposer {
   readonly #timeoutMs: number;
   readonly #submitted = new PendingMap<SubmittedBatch>();
   #notBefore = 0;
+  /** True if commands wait until an entry is applied, because they might not fit into memory. */
+  #waitsForMemory = false;
 
   constructor(options: ReplicaOptions, counters: ReplicaCounters, ports: ProposerPorts) {
     this.#self = options.memberId;
@@ -108,19 +113,22 @@ export class Proposer {
   }
 
   /**
-   * Called at the end of an event-loop iteration. Submits about `allowance` bytes of forwarded commands and the same
+   * Called at the end of an event-loop iteration. Submits about `maxBytes` of forwarded commands and the same
    * amount of local commands, unless there is no leader, or the delay after a refusal or the commit delay is still
    * running. First updates the watcher hint, and fails the commands that are restricted to another epoch.
    */
-  feed(status: Status, now: number, revision: number, allowance: number): void {
+  feed(status: Status, now: number, revision: number, maxBytes: number): void {
     const { role, leader, epoch } = status;
     this.#hint.update(status, this.#ports.watchers(), now);
     this.#proposals.refuseOutdated(epoch, revision);
     if (leader === 0n || now < this.#notBefore) return;
+    const allowance =
+      role === "leader" ? Math.min(maxBytes, this.#ports.admission()?.allowance() ?? maxBytes) : maxBytes;
+    this.#waitsForMemory = allowance < maxBytes;
     // A single voter sends no messages, and its log already combines the writes that arrive during a sync.
     const replicates = role === "leader" && status.membership.voters.length > 1;
     if (replicates && allowance > 0 && this.#delay.waits(status, this.#backlog(), now)) return;
-    for (let left = allowance; role === "leader" && left > 0; ) {
+    for (let left = allowance; role === "leader" && left > 0 && !this.#proposals.hasUrgent; ) {
       const queued = this.#forwarded.shift();
       if (queued === undefined) break;
       left -= batchWeight(queued.forwarded.batch);
@@ -162,6 +170,7 @@ export class Proposer {
     const submitted = this.#submitted.get(id);
     if (submitted === undefined) return false;
     this.#submitted.delete(id);
+    this.#ports.admission()?.refused(id);
     this.#notBefore = now + PROPOSE_RETRY_MS;
     if (submitted.type === "own") this.#proposals.requeue(submitted.sequence);
     // A forwarded batch returns to its position in the queue, so that a later batch from the same member cannot
@@ -179,11 +188,13 @@ export class Proposer {
   }
 
   applied(batchId: BatchId, results: readonly CommandResult[]): void {
+    this.#ports.admission()?.applied();
     if (this.isOwn(batchId)) this.#proposals.applied(batchId.sequence, results);
   }
 
   epochApplied(epoch: number): void {
     this.#proposals.epochApplied(epoch);
+    if (this.#waitsForMemory && (this.#proposals.hasWaiting || this.#forwarded.length > 0)) this.#ports.wake();
   }
 
   outcomeLost(revision: number): void {
@@ -237,7 +248,7 @@ export class Proposer {
   #propose(epoch: number, data: Uint8Array, submitted: SubmittedBatch): void {
     const id = this.#ports.nextId();
     this.#submitted.set(id, submitted);
-    this.#ports.step({ type: "propose", id, epoch, data });
+    this.#ports.step({ type: "propose", id, epoch, data: this.#ports.admission()?.admit(id, data) ?? data });
   }
 
   #batchId(sequence: number): BatchId {

@@ -143,7 +143,13 @@ export class GroupReplica implements Replica {
     const step = (input: Input): void => this.#step(input);
     const failed = (error: unknown): void => this.#fail(error);
     const watchers = (): number => this.watches.size;
-    this.#proposer = new Proposer(options, this.counters, { nextId: () => this.#nextId++, watchers, step, wake });
+    this.#proposer = new Proposer(options, this.counters, {
+      nextId: () => this.#nextId++,
+      watchers,
+      admission: () => this.#maintenance.admission,
+      step,
+      wake,
+    });
     this.#silence = options.silence ? new SilenceLimits(options, options.silence, step) : null;
     this.#history = new HistoryCheck(this, options, failed);
     this.#rejections = new Rejections(clock, () => this.keyspace.revision);

@@ -18,3 +18,28 @@ export function heapAdjustment(length: number): number {
   const perPage = Math.floor(PAGE_BYTES / (length + STRING_HEADER_BYTES));
   return perPage < 2 ? 0 : Math.floor(PAGE_BYTES / perPage) - length;
 }
+
+/** A record (96 bytes), and its slot in the history. */
+const RECORD_BYTES = 106;
+/** A key's share of the tree: about 21 bytes if keys are appended, and 37 if they arrive in random order. */
+const TREE_BYTES = 32;
+/** The most by which the heap space of a key exceeds what the quota counts, apart from `heapAdjustment`. */
+export const UNCOUNTED_KEY_BYTES = 56;
+/** The heap that deleting a key needs: a tombstone, and briefly a slot in the list of deleted keys and a watch event. */
+export const DELETION_BYTES = 176;
+/** A key's entry in its lease's set, and the reserve for its deletion, because the end of a lease cannot be refused. */
+export const LEASED_KEY_BYTES: number = 40 + DELETION_BYTES;
+
+/** Returns the heap space of one version of a key, without the key, which all versions share. */
+export function versionHeapBytes(value: string): number {
+  return RECORD_BYTES + stringBytes(value.length);
+}
+
+export function keyHeapBytes(key: string): number {
+  return TREE_BYTES + stringBytes(key.length);
+}
+
+function stringBytes(length: number): number {
+  // V8 shares the empty string and those of one character.
+  return length < 2 ? 0 : STRING_HEADER_BYTES + ((length + 7) & ~7) + heapAdjustment(length);
+}

@@ -35,6 +35,8 @@ import { type AlarmRegistry, Alarms, AlarmType } from "./alarms.ts";
 import { Auth, type AuthRegistry } from "./auth/auth.ts";
 import { authorize } from "./auth/authorize.ts";
 import { type Command, decodeCommand, principalOf } from "./command.ts";
+import { type DeletionSize, deletionSize } from "./deletion-size.ts";
+import { LEASED_KEY_BYTES } from "./heap-size.ts";
 import { LEASE_BYTES, type LeaseRegistry, Leases } from "./leases.ts";
 import { type LoadedState, SnapshotReader } from "./loader.ts";
 import { decodeMemberContext, type MemberRegistry, Members } from "./members.ts";
@@ -131,7 +133,25 @@ export class Keyspace implements HistorySource {
 
   /** Estimated heap space of live data and history. It depends on the sweep's progress, so it differs between members. */
   get heapBytes(): number {
-    return Math.max(0, this.liveBytes + this.historyBytes + this.#mvcc.heapAdjustment);
+    return this.#mvcc.heapBytes + this.#leaseHeapBytes;
+  }
+
+  /** The part of `heapBytes` that no compaction frees. It includes a reserve for the end of every lease. */
+  get liveHeapBytes(): number {
+    return this.#mvcc.heap.live + this.#leaseHeapBytes;
+  }
+
+  /** The part of `heapBytes` that the deletions at the compacted revision take. Any further compaction frees it. */
+  get floorHeapBytes(): number {
+    return this.#mvcc.heap.floor;
+  }
+
+  get #leaseHeapBytes(): number {
+    return this.#leases.size * LEASE_BYTES + this.#leases.keyCount * LEASED_KEY_BYTES;
+  }
+
+  get leasedKeyCount(): number {
+    return this.#leases.keyCount;
   }
 
   get leases(): LeaseRegistry {
@@ -296,6 +316,15 @@ export class Keyspace implements HistorySource {
   }
 
   // Housekeeping
+
+  deletionSize(command: Command): DeletionSize {
+    return deletionSize(this.#mvcc, command);
+  }
+
+  /** Makes writes free compacted history at once while the keyspace takes more heap than `bytes`. */
+  sweepAbove(bytes: number): void {
+    this.#mvcc.sweepAboveBytes = bytes - this.#leaseHeapBytes;
+  }
 
   /** Frees the memory of up to `maxRecords` compacted records. Returns true if more can be freed now. */
   sweep(maxRecords: number): boolean {

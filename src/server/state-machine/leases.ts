@@ -42,6 +42,12 @@ export class Leases implements LeaseRegistry {
   readonly #leases = new Map<LeaseId, Lease>();
   /** Attached keys by lease. A lease without keys has no entry. */
   readonly #keys = new Map<LeaseId, Set<ByteString>>();
+  #keyCount = 0;
+
+  /** The number of keys that are attached to any lease. */
+  get keyCount(): number {
+    return this.#keyCount;
+  }
 
   get size(): number {
     return this.#leases.size;
@@ -79,6 +85,7 @@ export class Leases implements LeaseRegistry {
   /** Removes a lease. The caller must first fetch its keys with `keys`, and is responsible for deleting them. */
   revoke(id: LeaseId): void {
     this.#leases.delete(id);
+    this.#keyCount -= this.#keys.get(id)?.size ?? 0;
     this.#keys.delete(id);
   }
 
@@ -96,13 +103,14 @@ export class Leases implements LeaseRegistry {
     const keys = this.#keys.get(id);
     if (keys === undefined) this.#keys.set(id, new Set([key]));
     else keys.add(key);
+    this.#keyCount++;
   }
 
   detach(key: ByteString, id: LeaseId): void {
     if (id === 0n) return;
     const keys = this.#keys.get(id);
     if (keys === undefined) return;
-    keys.delete(key);
+    if (keys.delete(key)) this.#keyCount--;
     if (keys.size === 0) this.#keys.delete(id);
   }
 }

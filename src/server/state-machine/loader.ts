@@ -11,7 +11,7 @@ import { Reader } from "../../shared/wire/reader.ts";
 import { Alarms } from "./alarms.ts";
 import { Auth } from "./auth/auth.ts";
 import { readAuthChange } from "./auth/change.ts";
-import { heapAdjustment } from "./heap-size.ts";
+import { HeapUsage } from "./heap-usage.ts";
 import { type Lease, Leases } from "./leases.ts";
 import { Members, readMember } from "./members.ts";
 import { FIRST_REVISION, type MvccInitialState } from "./mvcc.ts";
@@ -46,7 +46,7 @@ export class SnapshotReader {
   #revision = 0;
   #compactRevision = 0;
   #liveBytes = 0;
-  #heapAdjustment = 0;
+  readonly #heap = new HeapUsage();
   #liveKeys = 0;
   #records = 0;
   #last: KeyRecord | null = null;
@@ -117,7 +117,7 @@ export class SnapshotReader {
       compactRevision: this.#compactRevision,
       changes: this.#floor.concat(this.#orderedChanges()),
       liveBytes: this.#liveBytes,
-      heapAdjustment: this.#heapAdjustment,
+      heap: this.#heap,
     };
     return { mvcc, leases: this.#leases, alarms: this.#alarms, members: this.#members, auth: this.#auth };
   }
@@ -226,7 +226,6 @@ export class SnapshotReader {
   #readRecords(r: Reader): void {
     while (r.position < r.length) {
       const record = this.#readRecord(r, this.#last);
-      this.#heapAdjustment += heapAdjustment(record.value.length);
       if (record.modRevision > this.#compactRevision) this.#changes.push(record);
       else if (record.deleted) throw this.#damaged("an unreachable tombstone");
       if (this.#last !== null && record.key === this.#last.key) {
@@ -234,8 +233,10 @@ export class SnapshotReader {
         if (this.#last.modRevision <= this.#compactRevision) throw this.#damaged("an unreachable key version");
         if (!isBefore(record, this.#last)) throw this.#damaged("versions of a key that are not in order");
         setOlder(this.#last, record);
+        this.#heap.olderVersion(record, 1);
       } else {
         if (!this.#tree.push(record)) throw this.#damaged("keys that are not in order");
+        this.#heap.changed(record);
         if (!record.deleted) {
           this.#liveKeys++;
           this.#liveBytes += recordBytes(record);
@@ -328,6 +329,8 @@ export class SnapshotReader {
     }
     const emptyIndex = starts.findIndex((start, index) => index < revisions && start === starts[index + 1]);
     if (emptyIndex >= 0) throw this.#damaged(`no change of revision ${first + emptyIndex}`);
+    // Free this list before the next is built, because a full member has little heap to spare.
+    changes.length = 0;
     return ordered as KeyRecord[];
   }
 

@@ -19,7 +19,8 @@
 import { InvariantViolation } from "../../errors.ts";
 import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
-import { heapAdjustment } from "./heap-size.ts";
+import { UNCOUNTED_KEY_BYTES } from "./heap-size.ts";
+import { HeapUsage, tombstoneHeapBytes } from "./heap-usage.ts";
 import { History } from "./history.ts";
 import { type KeyRecord, makeRecord, makeTombstone, recordBytes, setOlder } from "./record.ts";
 import { Tree } from "./tree.ts";
@@ -40,6 +41,8 @@ const NEVER_COMPACTED = -1;
  * Records swept by each write after a compaction, so that sweeping completes even without explicit calls to `sweep`.
  */
 const SWEPT_PER_WRITE = 4;
+/** Records swept at a time while the heap is above `sweepAboveBytes`. */
+const SWEPT_WHEN_FULL = 64;
 
 /** While `held` is true, prevents the versions visible at revision `floor` or later from being swept. */
 export interface Pin {
@@ -56,10 +59,13 @@ export interface MvccInitialState {
   readonly changes: Iterable<KeyRecord>;
   readonly liveBytes: number;
   /** Absent in a state that is only converted, and never served. */
-  readonly heapAdjustment?: number;
+  readonly heap?: HeapUsage;
 }
 
 export class Mvcc {
+  readonly heap: HeapUsage;
+  /** While records take more heap than this, each change sweeps. Otherwise a replayed log would outrun the sweep. */
+  sweepAboveBytes: number = Number.POSITIVE_INFINITY;
   readonly #tree: Tree;
   readonly #history: History = new History();
   readonly #pins: Set<Pin> = new Set();
@@ -67,7 +73,6 @@ export class Mvcc {
   #revision: number;
   #compactRevision: number;
   #liveBytes: number;
-  #heapAdjustment: number;
   /** The value of `history.superseded` at the compacted revision. */
   #freed = 0;
   /** The history index of the next change to sweep. */
@@ -85,10 +90,13 @@ export class Mvcc {
     this.#compactRevision = initial?.compactRevision ?? NEVER_COMPACTED;
     this.#sweptRevision = this.#compactRevision;
     this.#liveBytes = initial?.liveBytes ?? 0;
-    this.#heapAdjustment = initial?.heapAdjustment ?? 0;
+    this.heap = initial?.heap ?? new HeapUsage();
     for (const record of initial?.changes ?? []) {
       // Versions superseded at the compacted revision itself are not in the store, so they count as 0 bytes.
       this.#history.push(record, record.modRevision > this.#compactRevision ? supersededBytes(record) : 0);
+      if (record.modRevision > this.#compactRevision) continue;
+      this.#swept++;
+      if (record.deleted) this.heap.floor += tombstoneHeapBytes(record);
     }
   }
 
@@ -121,9 +129,12 @@ export class Mvcc {
     return this.#history.superseded - this.#freed;
   }
 
-  /** The sum of `heapAdjustment` over the values that have not been swept. */
-  get heapAdjustment(): number {
-    return this.#heapAdjustment;
+  /** Estimated heap space of live data and history. */
+  get heapBytes(): number {
+    const { reachable, adjustment, floor } = this.heap;
+    // This bound is less exact than `reachable`, but it falls as soon as history is compacted.
+    const bound = this.#liveBytes + this.historyBytes + adjustment + this.#tree.size * UNCOUNTED_KEY_BYTES;
+    return Math.max(0, Math.min(reachable, bound)) + floor;
   }
 
   /** Bytes that have become history since the store was created or loaded, including compacted ones. */
@@ -248,7 +259,9 @@ export class Mvcc {
   #recordChange(record: KeyRecord): void {
     this.#history.push(record, supersededBytes(record));
     this.#liveBytes += liveBytesChange(record);
-    this.#heapAdjustment += heapAdjustment(record.value.length);
+    const { heap } = this;
+    heap.changed(record);
+    while (heap.reachable + heap.floor > this.sweepAboveBytes) if (!this.sweep(SWEPT_WHEN_FULL)) break;
   }
 
   /**
@@ -312,6 +325,7 @@ export class Mvcc {
     const history = this.#history;
     const until = Math.min(history.end, this.#swept + maxRecords);
     let more = false;
+    if (floor > this.#sweptRevision) this.heap.floor = 0;
     while (this.#swept < history.end) {
       const record = history.at(this.#swept);
       if (record.modRevision > floor) break;
@@ -319,9 +333,13 @@ export class Mvcc {
         more = true;
         break;
       }
-      if (record.older !== null) this.#heapAdjustment -= heapAdjustment(record.older.value.length);
+      if (record.older !== null) this.heap.olderVersion(record.older, -1);
       setOlder(record, null);
-      if (record.deleted && this.#tree.get(record.key) === record) this.#tree.delete(record.key);
+      if (record.deleted && this.#tree.get(record.key) === record) {
+        this.#tree.delete(record.key);
+        this.heap.reachable -= tombstoneHeapBytes(record);
+      }
+      if (record.deleted && record.modRevision === floor) this.heap.floor += tombstoneHeapBytes(record);
       this.#sweptRevision = record.modRevision;
       this.#swept++;
     }

@@ -1,0 +1,68 @@
+/**
+ * The limits that follow from a member's memory ceiling, from the lowest:
+ *
+ *     live data limit   new data is refused; leaves space for the history that is never compacted early
+ *     ceiling           history is compacted early, or new data is refused if the history is configured to stay
+ *     deletion limit    deletions are refused
+ */
+import type { Logger } from "../../environment.ts";
+import type { Keyspace } from "../state-machine/keyspace.ts";
+import type { MemoryCeiling, MemoryGuardOptions } from "./memory-guard.ts";
+
+/** The fraction of a large ceiling by which deletions may exceed it. */
+const DELETION_SHARE = 1 / 50;
+/** Each of these fractions is reported once, and again after usage has fallen `HYSTERESIS` below it. */
+const WARNING_LEVELS: readonly number[] = [0.7, 0.9, 1];
+const HYSTERESIS = 0.1;
+
+/** The ceiling of a very small heap is raised, so that the member accepts some data. */
+function heapCeiling({ heapBytes, minHistoryBytes }: MemoryCeiling): number {
+  return Math.max(heapBytes, 2 * minHistoryBytes);
+}
+
+export function deletionLimit(options: MemoryCeiling): number {
+  const ceiling = heapCeiling(options);
+  return ceiling + Math.max(options.minHistoryBytes, ceiling * DELETION_SHARE);
+}
+
+/** Returns how many bytes can be added before the data takes `share` of a limit at which new data is refused. */
+export function freeBytes(options: MemoryGuardOptions, keyspace: Keyspace, share = 1): number {
+  const ceiling = heapCeiling(options);
+  const forLiveData = Math.min(
+    share * (ceiling - options.minHistoryBytes) - keyspace.liveHeapBytes,
+    share * options.totalBytes - keyspace.liveBytes,
+  );
+  return options.mayCompact ? forLiveData : Math.min(forLiveData, share * ceiling - keyspace.heapBytes);
+}
+
+export function memoryAdvice({ mayCompact }: MemoryGuardOptions): string {
+  return `delete keys${mayCompact ? "" : " and compact the history"}, or raise the memory or heap limit of every member`;
+}
+
+/** Warns as data fills this member's memory, whether or not it leads. */
+export class MemoryWarnings {
+  readonly #options: MemoryGuardOptions;
+  readonly #logger: Logger;
+  #reported = 0;
+
+  constructor(options: MemoryGuardOptions, logger: Logger) {
+    this.#options = options;
+    this.#logger = logger;
+  }
+
+  tick(keyspace: Keyspace): void {
+    const options = this.#options;
+    const level = WARNING_LEVELS.findLast((share) => freeBytes(options, keyspace, share) <= 0) ?? 0;
+    if (level <= this.#reported) {
+      if (freeBytes(options, keyspace, this.#reported - HYSTERESIS) > 0) this.#reported = level;
+      return;
+    }
+    this.#reported = level;
+    const { liveBytes, historyBytes } = keyspace;
+    this.#logger.warn(
+      { liveBytes, historyBytes },
+      `data has reached ${Math.round(100 * level)}% of what this member's memory can hold, with ${liveBytes} bytes of live data. ` +
+        `At 100%, a leader rejects writes, and a follower with less memory than the leader can abort: ${memoryAdvice(options)}`,
+    );
+  }
+}
