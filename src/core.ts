@@ -80,6 +80,13 @@ export { Latch } from "./client/coordination/latch.ts";
 export { Group, type GroupOptions, type Member, Membership } from "./client/coordination/membership.ts";
 export { MultiHold, MultiLock, type MultiLockOptions } from "./client/coordination/multi-lock.ts";
 export { Lock, type LockStatus, Mutex, type MutexOptions, type Standing } from "./client/coordination/mutex.ts";
+export type { OwnedPartition, PartitionHandler } from "./client/coordination/partitions/handler.ts";
+export {
+  type OwnOptions,
+  type PartitionOwner,
+  Partitions,
+  type PartitionsOptions,
+} from "./client/coordination/partitions/partitions.ts";
 export {
   type Candidacy,
   RankedElection,

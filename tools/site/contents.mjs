@@ -52,7 +52,7 @@ export const CONTENTS = [
       },
       { label: "Messaging", items: guides("queues", "topics") },
       { label: "Locks", items: guides("mutex", "read-write-lock", "multi-lock", "semaphore") },
-      { label: "Coordination", items: guides("election", "group-membership", "barriers") },
+      { label: "Coordination", items: guides("election", "partitions", "group-membership", "barriers") },
       { label: "Keys and files", items: guides("kv", "kv-transactions", "watch", "sessions", "files") },
       { label: "Shared state", items: guides("counters", "atomic-value", "ids", "rate-limiter", "replicas") },
       {

@@ -13,6 +13,7 @@
  *        ├─ exactly-once-key.ts                  one key with exactly-once updates
  *        │     counter, sharded-counter, atomic-value, latch, block-ids
  *        ├─ membership, snowflake-ids            keys attached to a session
+ *        ├─ partitions/                          one lock for each partition, divided among the members
  *        ├─ barrier, rate-limiter                keys that need no session
  *        └─ guard.ts                             writes that are conditional on holding a resource
  */
@@ -37,6 +38,7 @@ import { Latch } from "../coordination/latch.ts";
 import { Group, type GroupOptions } from "../coordination/membership.ts";
 import { type MultiHold, MultiLock, type MultiLockOptions } from "../coordination/multi-lock.ts";
 import { Mutex, type MutexOptions } from "../coordination/mutex.ts";
+import { Partitions, type PartitionsOptions } from "../coordination/partitions/partitions.ts";
 import { RankedElection, type RankedElectionOptions } from "../coordination/ranked-election.ts";
 import { RateLimiter, type RateLimiterOptions } from "../coordination/rate-limiter.ts";
 import { ReadWriteLock, type ReadWriteLockOptions } from "../coordination/read-write-lock.ts";
@@ -211,6 +213,11 @@ export class Quorate implements AsyncDisposable {
   /** Returns a membership group that tracks live processes. */
   group(name: string, options?: GroupOptions): Group {
     return new Group(this.#session, name, options);
+  }
+
+  /** Returns a fixed number of partitions, which the processes that call `own()` divide among them. */
+  partitions(name: string, options: PartitionsOptions): Partitions {
+    return new Partitions(this.#session, name, options, this.#callbacks.open);
   }
 
   /** Returns a distributed counter that applies each addition exactly once. */

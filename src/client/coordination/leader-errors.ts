@@ -46,7 +46,8 @@ export function warnOfRetry(clock: Clock, what: string, error: unknown): void {
   );
 }
 
-function isKnownAbort(error: unknown, signal: AbortSignal): boolean {
+/** Whether `error` only reports that `signal` has aborted. */
+export function isKnownAbort(error: unknown, signal: AbortSignal): boolean {
   if (hasCode(error, "ABORTED", "CLOSED", "SESSION_CLOSED", "SESSION_LOST", "RELEASED", "HANDED_OVER")) return true;
   // The `CanceledError` of axios does not refer to the signal's reason.
   if (isError(error) && (error.name === "AbortError" || error.name === "CanceledError")) return true;

@@ -2,7 +2,8 @@
 import type { ByteString, LeaseId } from "./kv.ts";
 
 /** The prefixes under which a key on a session may be named after something other than that session. */
-const NAMED_OBJECT = /^(barrier|election|files|group|queue|saga|semaphore|service|snowflake|task|tcc|topic)\/.+\/\//s;
+const NAMED_OBJECT =
+  /^(barrier|election|files|group|partitions|queue|saga|semaphore|service|snowflake|task|tcc|topic)\/.+\/\//s;
 
 /**
  * Returns a test for the keys that the library attaches to the session `id`, such as lock holders, claims, registrations

@@ -30,6 +30,11 @@ import { describeNamed, namePrefix } from "../../kv/names.ts";
 import { putRequest, rangeRequest } from "../../kv/requests.ts";
 import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
+import {
+  type PartitionCount,
+  type PartitionCountOptions,
+  sharedPartitionCount,
+} from "../../session/partition-count.ts";
 import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
@@ -43,7 +48,6 @@ import type { UnionHandler } from "../handler-argument.ts";
 import type { MessageQueue } from "../interfaces.ts";
 import { checkKeyLengths } from "../key-lengths.ts";
 import { rawCodecOf } from "../message-encryption.ts";
-import { type PartitionCount, type PartitionCountOptions, sharedPartitionCount } from "../partition-count.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { type ResultFor, type StubResult, withAlias } from "../result-aliases.ts";

@@ -7,6 +7,7 @@
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { rendezvous } from "../../placement/rendezvous.ts";
+import { balanceShares } from "../../placement/shares.ts";
 
 /** The value of the membership key of a member that uses this assignment. Earlier releases store an empty value. */
 export const BALANCED: ByteString = "balanced";
@@ -22,21 +23,13 @@ export function assignPartitions(
 ): readonly (string | undefined)[] {
   const ids = [...members.keys()].sort();
   const hashing = rendezvous(ids.map((id) => ({ id })));
-  const held = new Map(ids.filter((id) => members.get(id) === BALANCED).map((id) => [id, [] as number[]]));
+  const isBalanced = (id = ""): boolean => members.get(id) === BALANCED;
   const assigned = owners.map((_, partition) => hashing.locate(`${partition}`)?.id);
-  const shared = [...assigned.keys()].filter((partition) => held.has(assigned[partition] ?? ""));
-  const free: number[] = [];
-  for (const partition of shared) (held.get(owners[partition] ?? "") ?? free).push(partition);
-
-  const smallShare = Math.floor(shared.length / held.size);
-  // The larger shares go to members that already hold that many partitions.
-  const ranked = [...held].sort(([, a], [, b]) => Number(b.length > smallShare) - Number(a.length > smallShare));
-  const shareAt = (rank: number): number => smallShare + (rank < shared.length % held.size ? 1 : 0);
-  for (const [rank, [, partitions]] of ranked.entries()) free.push(...partitions.splice(shareAt(rank)));
-  free.sort((a, b) => a - b);
-  for (const [rank, [id, partitions]] of ranked.entries()) {
-    for (const partition of [...partitions, ...free.splice(0, shareAt(rank) - partitions.length)])
-      assigned[partition] = id;
-  }
+  const shared = [...assigned.keys()].filter((partition) => isBalanced(assigned[partition]));
+  const shares = balanceShares(
+    ids.filter(isBalanced),
+    shared.map((partition) => owners[partition]),
+  );
+  for (const [index, partition] of shared.entries()) assigned[partition] = shares[index];
   return assigned;
 }

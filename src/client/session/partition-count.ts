@@ -1,5 +1,5 @@
 /**
- * Ensures that all clients of a queue or topic use the same partition count. The first client stores its count under a
+ * Ensures that all clients of a named object use the same partition count. The first client stores its count under a
  * permanent key, and the others compare theirs with it. A client with a different count would write to partitions that
  * no consumer reads, or split the messages of one key across two partitions.
  */
@@ -12,8 +12,8 @@ import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import type { Store } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
-import { PreliminaryRequest } from "../session/preliminary-request.ts";
-import { SharedState } from "../session/shared-state.ts";
+import { PreliminaryRequest } from "./preliminary-request.ts";
+import { SharedState } from "./shared-state.ts";
 
 export interface PartitionCountOptions {
   readonly key: ByteString;

@@ -1,0 +1,83 @@
+/** Runs the application's handler for as long as a partition is owned. */
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
+import { Backoff } from "../../connection/backoff.ts";
+import { reasonOf } from "../../context/error-message.ts";
+import { OperationContext } from "../../context/operation-context.ts";
+import { isKnownAbort } from "../leader-errors.ts";
+import type { Lock } from "../mutex.ts";
+
+/** A partition that this process owns, as the handler of `Partitions.own` receives it. */
+export interface OwnedPartition {
+  /** From 0 to `count - 1`. */
+  readonly partition: number;
+  /** The partition's lock, for `q.guard(hold)` and `hold.fence`. `own()` releases it. */
+  readonly hold: Lock;
+  /** Aborted when the handler must stop, or has thrown. In a handover, `hold` stays valid until the handler has settled. */
+  readonly signal: AbortSignal;
+}
+
+/** Serves one partition. It must settle soon after its signal aborts. */
+export type PartitionHandler = (owned: OwnedPartition) => unknown;
+
+export interface HandlerSettings {
+  readonly handler: PartitionHandler;
+  readonly handOverMs: number;
+}
+
+const INITIAL_BACKOFF_MS = 100;
+/** A run that lasts this long resets the backoff. */
+const MAX_BACKOFF_MS = 30_000;
+
+/** Resolves once `ctx` has ended, and the handler has settled or used up `handOverMs`. */
+export async function runHandler(
+  { handler, handOverMs }: HandlerSettings,
+  partition: number,
+  hold: Lock,
+  ctx: OperationContext,
+): Promise<void> {
+  const { clock } = hold.session.store;
+  const running = runWithRestarts(handler, partition, hold, ctx);
+  await endOf(ctx);
+  using handover = new OperationContext(clock, { timeoutMs: handOverMs });
+  await handover
+    .raceKeepingAlive(running)
+    .catch(() =>
+      logOf(clock).warn(
+        `partitions.own: the handler of ${hold.what} still runs ${handOverMs} ms after its signal aborted, so it is fenced ` +
+          "and may overlap with the next owner: return when the signal aborts, or raise handOverMs",
+        "QUORATE_HOLDER_STILL_RUNNING",
+      ),
+    );
+}
+
+async function runWithRestarts(
+  handler: PartitionHandler,
+  partition: number,
+  hold: Lock,
+  ctx: OperationContext,
+): Promise<void> {
+  const { clock, random } = hold.session.store;
+  const backoff = new Backoff(random, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS);
+  while (!ctx.isDone && hold.held) {
+    using run = new OperationContext(clock, {}, ctx);
+    const startedAt = clock.now();
+    try {
+      await handler({ partition, hold, signal: run.signal });
+      await endOf(run);
+    } catch (error) {
+      if (run.isDone && isKnownAbort(error, run.signal)) return;
+      const event = run.isDone ? "failed while it stopped, and may not have saved" : "failed, and will start again";
+      const message = `partitions.own: the handler of ${hold.what} ${event}: ${reasonOf(error)}`;
+      logOf(clock).warn(message, "QUORATE_PARTITION_ERROR", { err: error });
+      // Stops what the failed run has started, so that it does not continue beside the next run.
+      run.cancel(new QuorateError("ABORTED", GrpcStatus.cancelled, message, { cause: error }));
+      if (clock.now() - startedAt > MAX_BACKOFF_MS) backoff.reset();
+      await ctx.sleep(backoff.next()).catch(() => undefined);
+    }
+  }
+}
+
+function endOf(ctx: OperationContext): Promise<unknown> {
+  return new Promise((resolve) => void ctx.onEnd(resolve));
+}
