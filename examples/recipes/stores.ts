@@ -1,5 +1,5 @@
 /** Places each tenant on one of several stores, permanently. Copy this file: docs/recipes/sharding.md explains it. */
-import { put, type Quorate, rendezvous } from "quorate";
+import { put, type Quorate, QuorateError, rendezvous } from "quorate";
 
 const REFRESH_MS = 5_000;
 const MAX_CACHED_TENANTS = 100_000;
@@ -16,10 +16,16 @@ interface Connection {
   readonly revision: number;
   /** Null until the first attempt to connect, and after one that failed. */
   client: Promise<Quorate> | null;
+  /** Whether a seal has stopped one of its workers. */
+  isSealed?: boolean;
+  isClosed?: boolean;
 }
 
-/** Opens a new client, and starts this process's workers on it. `Stores` closes it. */
-type Connect = (address: string, id: string) => Promise<Quorate>;
+/** Keeps the process running when a move seals the store of a worker, or of a queue's or topic's consumer. */
+type Supervise = (worker: { readonly ended: Promise<void> }) => void;
+
+/** Opens a new client, starts this process's workers on it, and passes each to `supervise`. `Stores` closes it. */
+type Connect = (address: string, id: string, supervise: Supervise) => Promise<Quorate>;
 
 export class Stores implements AsyncDisposable {
   readonly #directory: Quorate["kv"];
@@ -78,7 +84,7 @@ export class Stores implements AsyncDisposable {
     if (recorded !== id) throw new Error(`tenant "${tenant}" is on store "${recorded}", and cannot move to "${id}"`);
   }
 
-  /** Lists the stores, and starts connecting to those that are new, have moved or could not be reached. */
+  /** Lists the stores, and starts connecting to those that are new, have moved, were sealed or could not be reached. */
   async refresh(): Promise<Store[]> {
     const stores: Store[] = [];
     for await (const { value, revision } of this.#directory.range({ prefix: "store/" })) {
@@ -87,8 +93,10 @@ export class Stores implements AsyncDisposable {
       if (this.#isClosed) continue;
       const { id, address } = store;
       const old = this.#connections.get(id);
+      // Reconnecting restarts the workers if the store has been unsealed.
+      const isRetry = old?.isSealed === true && old.address === address;
       // Concurrent reads can return out of order.
-      if (old === undefined || (old.address !== address && old.revision < revision)) {
+      if (old === undefined || isRetry || (old.address !== address && old.revision < revision)) {
         if (old !== undefined) this.#disconnect(old);
         this.#connections.set(id, { address, revision, client: null });
       }
@@ -121,7 +129,15 @@ export class Stores implements AsyncDisposable {
     const connection = this.#connections.get(id);
     if (connection === undefined) throw unknownStore(id);
     if (connection.client === null) {
-      connection.client = Promise.resolve().then(() => this.#connect(connection.address, id));
+      const supervise: Supervise = ({ ended }) =>
+        void ended.catch((error: unknown) => {
+          if (connection.isClosed) return;
+          // Any other fatal error still ends the process.
+          if (!isSealError(error)) throw error;
+          if (!connection.isSealed) console.error(`the workers of store "${id}" have stopped: ${error.message}`);
+          connection.isSealed = true;
+        });
+      connection.client = Promise.resolve().then(() => this.#connect(connection.address, id, supervise));
       connection.client.catch((error: unknown) => {
         connection.client = null;
         console.error(`cannot connect to store "${id}":`, error);
@@ -130,8 +146,9 @@ export class Stores implements AsyncDisposable {
     return connection.client;
   }
 
-  #disconnect({ client }: Connection): void {
-    this.#closing = Promise.allSettled([this.#closing, client?.then((q) => q.close())]);
+  #disconnect(connection: Connection): void {
+    connection.isClosed = true;
+    this.#closing = Promise.allSettled([this.#closing, connection.client?.then((q) => q.close())]);
   }
 
   /** A process that only runs workers learns of new stores this way. */
@@ -143,6 +160,10 @@ export class Stores implements AsyncDisposable {
         .then(() => this.#refreshLater());
     }, REFRESH_MS);
   }
+}
+
+function isSealError(error: unknown): error is QuorateError {
+  return error instanceof QuorateError && error.code === "FAILED_PRECONDITION" && error.message.includes("is sealed");
 }
 
 function keyOf(tenant: string): string {
