@@ -38,6 +38,7 @@ import { Latch } from "../coordination/latch.ts";
 import { Group, type GroupOptions } from "../coordination/membership.ts";
 import { type MultiHold, MultiLock, type MultiLockOptions } from "../coordination/multi-lock.ts";
 import { Mutex, type MutexOptions } from "../coordination/mutex.ts";
+import { surveyOwnership } from "../coordination/partitions/ownership.ts";
 import { Partitions, type PartitionsOptions } from "../coordination/partitions/partitions.ts";
 import { RankedElection, type RankedElectionOptions } from "../coordination/ranked-election.ts";
 import { RateLimiter, type RateLimiterOptions } from "../coordination/rate-limiter.ts";
@@ -56,6 +57,8 @@ import { HolderCallbacks } from "../session/holder-callbacks.ts";
 import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../session/session.ts";
 import { SharedSession } from "../session/shared-session.ts";
 import { SharedState } from "../session/shared-state.ts";
+import { observePartitions } from "../telemetry/meter.ts";
+import { rememberPartitions } from "../telemetry/partition-metrics.ts";
 import type { GlobalTransaction } from "../transactions/global-transaction.ts";
 import { type GlobalTransactionOptions, TRANSACTIONS, type TransactionsOptions } from "../transactions/options.ts";
 import { Sagas } from "../transactions/saga/sagas.ts";
@@ -172,6 +175,7 @@ export class Quorate implements AsyncDisposable {
     store.databaseServer?.activity.onIdle(() => this.#writers.closeIfUnused());
     this.tasks = new Tasks(this.#session, this.#writers, new Map(), new Map(), defaults);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));
+    rememberPartitions(store, (call, used) => surveyOwnership(store, call, used));
     this.sagas = new Sagas(this.#session, "saga", defaults);
     this.tcc = new Tcc(this.#session, defaults);
     this.services = new Services(this.#session, defaults);
@@ -217,7 +221,9 @@ export class Quorate implements AsyncDisposable {
 
   /** Returns a fixed number of partitions, which the processes that call `own()` divide among them. */
   partitions(name: string, options: PartitionsOptions): Partitions {
-    return new Partitions(this.#session, name, options, this.#callbacks.open);
+    const partitions = new Partitions(this.#session, name, options, this.#callbacks.open);
+    observePartitions(this.store, name);
+    return partitions;
   }
 
   /** Returns a distributed counter that applies each addition exactly once. */

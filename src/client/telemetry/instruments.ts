@@ -5,7 +5,7 @@ export type Attributes = Readonly<Record<string, string>>;
 /** One value of a metric that is read during a collection. */
 export type Sample = readonly [name: keyof typeof OBSERVED, attributes: Attributes, value: number];
 
-/** The most task types, queues, schedules or lock names that get their own series. */
+/** The most task types, queues, schedules, sets of partitions or lock names that get their own series. */
 export const MAX_NAMES = 100;
 
 const BUCKETS: readonly number[] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
@@ -51,6 +51,8 @@ export const OBSERVED = {
   "quorate.schedule.overdue": { type: "gauge", unit: "s", description: "Wait of a due run for a scheduler" },
   "quorate.schedule.last_missed.age": { type: "gauge", unit: "s", description: "Time since a run was dropped" },
   "quorate.schedule.unreadable": { type: "gauge", unit: "", description: "1 if not all schedules could be read" },
+  "quorate.partitions.unowned": { type: "gauge", unit: "{partition}", description: "Partitions without an owner" },
+  "quorate.partitions.unreadable": { type: "gauge", unit: "", description: "1 if not all partitions could be read" },
   "quorate.task.paused": { type: "gauge", unit: "", description: "1 if the task type is paused" },
   "quorate.task.outcomes": { type: "counter", unit: "{outcome}", description: "Finished tasks and retried attempts" },
   "quorate.task.postponements": {

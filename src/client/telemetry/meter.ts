@@ -3,6 +3,7 @@ import type { Meter, MeterProvider } from "@opentelemetry/api";
 import type { Destination } from "./attributes.ts";
 import { addLostSessions, readCounters } from "./counters.ts";
 import { type Attributes, OBSERVED, type Sample, type Timing } from "./instruments.ts";
+import { readPartitions, rememberPartitionsName } from "./partition-metrics.ts";
 import { type Client, type Countable, readDepths, rememberQueue } from "./queue-depth.ts";
 import { guarded, registry, SCOPE } from "./registry.ts";
 import { readSchedules } from "./schedule-metrics.ts";
@@ -56,6 +57,16 @@ export class TimingSeries {
 /** Reports the length of `queue` until `client` closes. Idempotent. */
 export function observeDepth(client: Client, destination: Destination, queue: Countable): void {
   rememberQueue(client, destination, queue);
+  observeClient(client);
+}
+
+/** Reports the unowned partitions of `name` until `client` closes. Idempotent. */
+export function observePartitions(client: Client, name: string): void {
+  rememberPartitionsName(client, name);
+  observeClient(client);
+}
+
+function observeClient(client: Client): void {
   const clients = connection()?.clients;
   if (clients !== undefined && !clients.has(client)) forgetClosed(clients).add(client);
 }
@@ -68,7 +79,7 @@ export function countLostSessions(backend: string, count: number): void {
 
 /** Reads all gauges and counters. */
 export async function collect(clients: readonly Client[], warn: (message: string) => void): Promise<Sample[]> {
-  const gauges = await Promise.all([readDepths(clients, warn), readSchedules(clients, warn)]);
+  const gauges = await Promise.all([readDepths, readSchedules, readPartitions].map((read) => read(clients, warn)));
   return [...gauges.flat(), ...readCounters()];
 }
 
