@@ -11,6 +11,7 @@ const PATHS: Readonly<Record<string, string>> = {
   schedules: "M17 10a7 7 0 1 1-14 0 7 7 0 0 1 14 0M10 6v4l3 2",
   locks: "M4 9h12v8H4zM7 9V6a3 3 0 0 1 6 0v3",
   elections: "M4 18V3h12l-3 4 3 4H4",
+  partitions: "M3 3h14v14H3zM10 3v14M3 10h14",
   services: "M2 10h4l2-6 4 12 2-6h4",
   transactions: "M3 7h14l-4-4M17 13H3l4 4",
   sagas: "M2 16h5v-4h5V8h5V4",

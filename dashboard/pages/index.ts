@@ -3,6 +3,7 @@ import { ClusterPage } from "./cluster.tsx";
 import { KeysPage } from "./keys.tsx";
 import { ElectionsPage, LocksPage } from "./locks.tsx";
 import { OverviewPage } from "./overview.tsx";
+import { PartitionsPage } from "./partitions.tsx";
 import { SagasPage } from "./sagas.tsx";
 import { ServicesPage } from "./services.tsx";
 import { TransactionsPage } from "./transactions.tsx";
@@ -33,6 +34,7 @@ export const PAGES: readonly PageEntry[] = [
   { path: "keys", title: "Keys", group: "Store", Page: KeysPage },
   { path: "locks", title: "Locks", group: "Coordination", Page: LocksPage },
   { path: "elections", title: "Elections", group: "Coordination", Page: ElectionsPage },
+  { path: "partitions", title: "Partitions", group: "Coordination", Page: PartitionsPage },
   { path: "services", title: "Services", group: "Coordination", Page: ServicesPage },
   { path: "transactions", title: "Transactions", group: "Coordination", Page: TransactionsPage },
   { path: "sagas", title: "Sagas", group: "Coordination", Page: SagasPage },

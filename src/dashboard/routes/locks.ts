@@ -1,9 +1,10 @@
-/** Defines the routes that show the holders and waiters of locks, semaphores and elections. */
+/** Defines the routes that show the holders and waiters of locks, semaphores and elections, and the owners of partitions. */
 import type { Contender } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { LISTING, type Listing, namedObjects, type Paged } from "./key-tree.ts";
+import { type PartitionsView, partitionOwners, partitionSets } from "./partitions.ts";
 
 export type LockKind = "lock" | "rw" | "semaphore" | "election";
 
@@ -18,21 +19,38 @@ export interface LockView {
   readonly waiters: number;
   /** The first holders and waiters, in order. */
   readonly claims: readonly { holds: boolean; label: string; detail: string; fence: string; lease: string }[];
+  /** Takes the place of `claims` for a set of partitions. */
+  readonly partitions?: PartitionsView;
 }
 
-const KIND = required(is.oneOf("lock", "rw", "semaphore", "election"));
+const KIND = required(is.oneOf("lock", "rw", "semaphore", "election", "partitions"));
 const MAX_CLAIMS = 200;
 
-export const listLocks: Query<Listing & { kind: LockKind }, Paged<LockView>> = query(
+export const listLocks: Query<Listing & { kind: LockKind | "partitions" }, Paged<LockView>> = query(
   { ...LISTING, kind: KIND },
-  ({ kind, ...listing }, context) =>
-    namedObjects(context, kind, listing, async (name) => viewOf(name, await claimsOf(kind, name, context), 1)),
+  async ({ kind, ...listing }, context) => {
+    if (kind === "partitions") {
+      const { rows, next } = await partitionSets(listing, context);
+      return { rows: rows.map(viewOfPartitions), next };
+    }
+    return await namedObjects(context, kind, listing, async (name) =>
+      viewOf(name, await claimsOf(kind, name, context), 1),
+    );
+  },
 );
 
-export const getLock: Query<{ kind: LockKind; name: string }, LockView> = query(
-  { kind: KIND, name: required(is.text) },
-  async ({ kind, name }, context) => viewOf(name, await claimsOf(kind, name, context), MAX_CLAIMS),
+/** `offset` selects a page of partitions. */
+export const getLock: Query<{ kind: LockKind | "partitions"; name: string; offset?: number }, LockView> = query(
+  { kind: KIND, name: required(is.text), offset: is.integer(0) },
+  async ({ kind, name, offset = 0 }, context) =>
+    kind === "partitions"
+      ? viewOfPartitions(await partitionOwners(name, offset, context))
+      : viewOf(name, await claimsOf(kind, name, context), MAX_CLAIMS),
 );
+
+function viewOfPartitions(partitions: PartitionsView): LockView {
+  return { name: partitions.name, holders: partitions.count - partitions.unowned, waiters: 0, claims: [], partitions };
+}
 
 function viewOf(name: string, all: readonly Claim[], limit: number): LockView {
   const holders = all.filter(({ holds }) => holds).length;

@@ -1,0 +1,107 @@
+import type { ReactNode } from "react";
+import {
+  Badge,
+  Card,
+  Empty,
+  formatCount,
+  href,
+  Loaded,
+  navigate,
+  Page,
+  Pager,
+  Search,
+  Stat,
+  Stats,
+  Table,
+  useLive,
+  usePager,
+  useParams,
+} from "../components/index.ts";
+
+export function PartitionsPage(): ReactNode {
+  const { name, prefix } = useParams();
+  return name === undefined ? <SetList prefix={prefix} /> : <Owners name={name} />;
+}
+
+function SetList({ prefix }: { prefix: string | undefined }): ReactNode {
+  const pager = usePager(prefix);
+  const live = useLive("listLocks", { kind: "partitions", prefix, cursor: pager.cursor });
+  return (
+    <Page
+      title="Partitions"
+      actions={
+        <Search label="Name prefix" value={prefix} onSearch={(text) => navigate("partitions", { prefix: text })} />
+      }
+    >
+      <Loaded live={live}>
+        {({ rows, next }) => (
+          <Card>
+            <Table
+              label="Partitions"
+              rows={rows.flatMap(({ partitions }) => partitions ?? [])}
+              rowKey={({ name }) => name}
+              empty={
+                <Empty title={prefix ? "No partitions match" : "No partitions"}>
+                  They appear here after <code>{"q.partitions(name, { count }).own(handler)"}</code>.
+                </Empty>
+              }
+              columns={[
+                { header: "Name", cell: ({ name }) => <a href={href("partitions", { name })}>{name}</a> },
+                { header: "Partitions", numeric: true, cell: ({ count }) => formatCount(count) },
+                { header: "Processes", numeric: true, cell: ({ members }) => formatCount(members) },
+                {
+                  header: "Unowned",
+                  numeric: true,
+                  cell: ({ unowned }) => <Badge tone={unowned > 0 ? "bad" : "neutral"}>{formatCount(unowned)}</Badge>,
+                },
+              ]}
+            />
+            <Pager pager={pager} next={next} />
+          </Card>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
+
+function Owners({ name }: { name: string }): ReactNode {
+  const pager = usePager<number>(name);
+  const { data, error } = useLive("getLock", { kind: "partitions", name, offset: pager.cursor });
+  return (
+    <Page title={name} crumbs={[{ label: "Partitions", href: href("partitions") }]}>
+      <Loaded live={{ data: data?.partitions, error }}>
+        {({ count, unowned, members, page }) => (
+          <>
+            <Stats>
+              <Stat label="Partitions" value={formatCount(count)} />
+              <Stat
+                label="Processes"
+                value={formatCount(members)}
+                hint={members === 0 ? "start one that calls own()" : undefined}
+              />
+              <Stat label="Unowned" value={formatCount(unowned)} tone={unowned > 0 ? "bad" : undefined} />
+            </Stats>
+            <Card title="Owners">
+              <Table
+                label="Owners"
+                rows={page?.rows ?? []}
+                rowKey={({ partition }) => partition}
+                columns={[
+                  { header: "Partition", cell: ({ partition }) => partition },
+                  {
+                    header: "Owner",
+                    wide: true,
+                    cell: ({ owner }) => owner?.value ?? <Badge tone="bad">Unowned</Badge>,
+                  },
+                  { header: "Lease", cell: ({ owner }) => <code className="muted">{owner?.lease ?? "–"}</code> },
+                  { header: "Fencing token", numeric: true, cell: ({ owner }) => owner?.fence ?? "–" },
+                ]}
+              />
+              <Pager pager={pager} next={page?.next} />
+            </Card>
+          </>
+        )}
+      </Loaded>
+    </Page>
+  );
+}
