@@ -207,3 +207,42 @@ test("another count is a mismatch, and the limits are checked", async () => {
   }
   await assert.rejects(rooms.own(ignore, { value: "é".repeat(257) }), /at most 512 bytes/);
 });
+
+test("ownerOf() stores no count, and reports a mismatch once an owner has stored another", async () => {
+  const fleet = new Fleet();
+  const rooms = fleet.connect().q.partitions("rooms", { count: 9 });
+  assert.deepEqual([await fleet.runUntil(rooms.ownerOf("a")), fleet.keys()], [null, []]);
+  await fleet.start("a");
+  await assert.rejects(rooms.ownerOf("a"), { code: "MISMATCH" });
+});
+
+test("own() stops its handlers and rejects if the stored count is replaced", async () => {
+  const fleet = new Fleet();
+  const { q, ended } = await fleet.start("a");
+  void q.kv.put("partitions/rooms//count", "16");
+  await assert.rejects(fleet.runUntil(ended), { code: "MISMATCH", message: /the count 16, not 8/ });
+  assert.deepEqual([fleet.shares, fleet.keys("partitions/")], [[], ["partitions/rooms//count"]]);
+});
+
+test("handlers that fail together cause ten warnings in 30 s, which hide no other kind", async () => {
+  const fleet = Object.assign(new Fleet(), { count: 16 });
+  await fleet.start("a", async ({ partition, hold }, { sleep }) => {
+    if (partition > 0) throw new Error("database down");
+    await sleep(20_000);
+    await hold.release();
+  });
+  await fleet.advance(29_000);
+  const counts = ["database down", "are omitted", "released its hold"].map((text) => fleet.warned(text).length);
+  assert.deepEqual(counts, [10, 1, 1]);
+  await fleet.advance(30_000);
+  assert.equal(fleet.warned("database down").length, 20);
+});
+
+test("own() names the prefixes that a role lacks", async (t) => {
+  const fleet = new Fleet();
+  const { store, rooms } = fleet.connect();
+  const denied = new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "permission denied");
+  t.mock.method(store, "txn", () => Promise.reject(denied));
+  const expected = { code: "PERMISSION_DENIED", message: /"partitions\/rooms\/\/" and "session\/"/ };
+  await assert.rejects(fleet.runUntil(rooms.own(ignore)), expected);
+});

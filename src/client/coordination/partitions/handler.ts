@@ -1,11 +1,11 @@
 /** Runs the application's handler for as long as a partition is owned. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { logOf } from "../../../shared/arguments/warning.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { isKnownAbort } from "../leader-errors.ts";
 import type { Lock } from "../mutex.ts";
+import type { Warn } from "./warnings.ts";
 
 /** A partition that this process owns, as the handler of `Partitions.own` receives it. */
 export interface OwnedPartition {
@@ -23,6 +23,7 @@ export type PartitionHandler = (owned: OwnedPartition) => unknown;
 export interface HandlerSettings {
   readonly handler: PartitionHandler;
   readonly handOverMs: number;
+  readonly warn: Warn;
 }
 
 const INITIAL_BACKOFF_MS = 100;
@@ -31,28 +32,29 @@ const MAX_BACKOFF_MS = 30_000;
 
 /** Resolves once `ctx` has ended, and the handler has settled or used up `handOverMs`. */
 export async function runHandler(
-  { handler, handOverMs }: HandlerSettings,
+  settings: HandlerSettings,
   partition: number,
   hold: Lock,
   ctx: OperationContext,
 ): Promise<void> {
   const { clock } = hold.session.store;
-  const running = runWithRestarts(handler, partition, hold, ctx);
+  const { handOverMs, warn } = settings;
+  const running = runWithRestarts(settings, partition, hold, ctx);
   await endOf(ctx);
   using handover = new OperationContext(clock, { timeoutMs: handOverMs });
   await handover
     .raceKeepingAlive(running)
     .catch(() =>
-      logOf(clock).warn(
-        `partitions.own: the handler of ${hold.what} still runs ${handOverMs} ms after its signal aborted, so it is fenced ` +
+      warn(
+        "overran",
+        `the handler of ${hold.what} still runs ${handOverMs} ms after its signal aborted, so it is fenced ` +
           "and may overlap with the next owner: return when the signal aborts, or raise handOverMs",
-        "QUORATE_HOLDER_STILL_RUNNING",
       ),
     );
 }
 
 async function runWithRestarts(
-  handler: PartitionHandler,
+  { handler, warn }: HandlerSettings,
   partition: number,
   hold: Lock,
   ctx: OperationContext,
@@ -68,8 +70,8 @@ async function runWithRestarts(
     } catch (error) {
       if (run.isDone && isKnownAbort(error, run.signal)) return;
       const event = run.isDone ? "failed while it stopped, and may not have saved" : "failed, and will start again";
-      const message = `partitions.own: the handler of ${hold.what} ${event}: ${reasonOf(error)}`;
-      logOf(clock).warn(message, "QUORATE_PARTITION_ERROR", { err: error });
+      const message = `the handler of ${hold.what} ${event}: ${reasonOf(error)}`;
+      warn(run.isDone ? "unsaved" : "failed", message, { err: error });
       // Stops what the failed run has started, so that it does not continue beside the next run.
       run.cancel(new QuorateError("ABORTED", GrpcStatus.cancelled, message, { cause: error }));
       if (clock.now() - startedAt > MAX_BACKOFF_MS) backoff.reset();

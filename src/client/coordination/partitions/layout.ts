@@ -9,6 +9,10 @@
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { namePrefix } from "../../kv/names.ts";
 
+/** Relative to the prefix. */
+export const COUNT = "count";
+export const OWNERS = "owner/";
+
 export interface PartitionsLayout {
   readonly prefix: ByteString;
   readonly count: ByteString;
@@ -18,7 +22,7 @@ export interface PartitionsLayout {
 
 export function partitionsLayout(name: string): PartitionsLayout {
   const prefix = namePrefix("partitions", name);
-  return { prefix, count: `${prefix}count`, members: `${prefix}member/`, owners: `${prefix}owner/` };
+  return { prefix, count: prefix + COUNT, members: `${prefix}member/`, owners: prefix + OWNERS };
 }
 
 export function encodeOwner(member: string, value: string): string {

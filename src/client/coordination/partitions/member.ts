@@ -27,6 +27,7 @@ export interface MemberSettings extends HandlerSettings {
   readonly layout: PartitionsLayout;
   readonly count: number;
   readonly value: string;
+  readonly mismatch: (storedCount: string) => QuorateError;
 }
 
 /** A partition that the member claims, owns or releases. */
@@ -87,9 +88,10 @@ export class PartitionsMember {
   }
 
   #apply({ events, revision }: RangeState): void {
-    const { layout, count } = this.#settings;
+    const { layout, count, mismatch } = this.#settings;
     this.#revision = revision;
     for (const { type, kv } of events) {
+      if (kv.key === layout.count && type === "put" && kv.value !== `${count}`) throw mismatch(kv.value);
       if (kv.key.startsWith(layout.members)) {
         this.#members[type === "put" ? "add" : "delete"](kv.key.slice(layout.members.length));
       } else if (kv.key.startsWith(layout.owners)) {
@@ -137,8 +139,10 @@ export class PartitionsMember {
       stateOf(hold)?.beginCallback();
       hold.signal.addEventListener("abort", () => ctx.cancel(hold.signal.reason as QuorateError));
       await runHandler(this.#settings, partition, hold, ctx);
-      // A handler that releases its hold would otherwise run in a tight loop.
-      if (hasCode(ctx.reason, "RELEASED")) await this.#ctx.sleep(RECLAIM_DELAY_MS);
+      if (!hasCode(ctx.reason, "RELEASED")) return;
+      const message = `the handler of ${hold.what} released its hold, and will start again: leave the release to own()`;
+      this.#settings.warn("released", message);
+      await this.#ctx.sleep(RECLAIM_DELAY_MS);
     } catch (error) {
       this.#ctx.cancel(error as QuorateError);
     } finally {

@@ -6,11 +6,12 @@
  *
  * Not guaranteed: a paused owner's handler may still run beside its successor, and `ownerOf` may be stale.
  */
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { badValue, checkOptions, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
-import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
+import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { processIdentity, processLabel } from "../../connection/process-identity.ts";
@@ -29,12 +30,13 @@ import type { SessionSource } from "../../session/session.ts";
 import { mismatch } from "../errors.ts";
 import { sessionSourceOf } from "../option-rules.ts";
 import type { PartitionHandler } from "./handler.ts";
-import { decodeOwner, type PartitionsLayout, partitionsLayout } from "./layout.ts";
+import { COUNT, decodeOwner, OWNERS, type PartitionsLayout, partitionsLayout } from "./layout.ts";
 import { type MemberSettings, PartitionsMember } from "./member.ts";
+import { limitedWarnings } from "./warnings.ts";
 
 /** Options for `Partitions`. */
 export interface PartitionsOptions {
-  /** The number of partitions, at most 4,096. The first use stores it, and a client with another gets `MISMATCH`. */
+  /** The number of partitions, at most 4,096. The first `own` stores it, and a client with another gets `MISMATCH`. */
   readonly count: number;
   /** How long a handler may run after its signal has aborted, in ms. It is then fenced. Default 5 s. */
   readonly handOverMs?: number;
@@ -90,6 +92,8 @@ export class Partitions {
   readonly #layout: PartitionsLayout;
   readonly #storedCount: PartitionCount;
   readonly #handOverMs: number;
+  readonly #mismatch = (found: string): QuorateError =>
+    mismatch(this.#description, `the count ${found}`, `${this.count}`);
 
   /**
    * @param client ends when the client begins to close
@@ -98,6 +102,7 @@ export class Partitions {
   constructor(source: SessionSource, name: string, options: PartitionsOptions, client?: EndSignal) {
     options = checkOptions("partitions", options, PARTITIONS);
     const { count, handOverMs = DEFAULT_HAND_OVER_MS } = options;
+    is.nameOf("set of partitions")(name, "partitions", "name");
     this.name = name;
     this.count = count;
     this.#source = sessionSourceOf("partitions", source, options);
@@ -108,7 +113,7 @@ export class Partitions {
     this.#storedCount = sharedPartitionCount(source.store, {
       key: this.#layout.count,
       expected: count,
-      mismatch: (found) => mismatch(this.#description, `the count ${found}`, `${count}`),
+      mismatch: this.#mismatch,
     });
   }
 
@@ -126,8 +131,10 @@ export class Partitions {
     const partition = this.partitionOf(is.orNumber(is.textOrBytes)(key, "partitions.ownerOf", "key"));
     options = checkOptions("partitions.ownerOf", options, is.CALL);
     using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
-    await this.#storedCount.verify(ctx);
-    const entry = (await ctx.race(this.#owners())).get(`${partition}`);
+    const keys = await ctx.race(this.#cache());
+    const storedCount = keys.get(COUNT)?.value;
+    if (storedCount !== undefined && storedCount !== `${this.count}`) throw this.#mismatch(storedCount);
+    const entry = keys.get(`${OWNERS}${partition}`);
     return entry && { partition, value: decodeOwner(entry.value).value, fence: BigInt(entry.createRevision) };
   }
 
@@ -151,7 +158,16 @@ export class Partitions {
       { ...(signal && { signal }), label: this.#description },
       ...this.#client,
     );
-    const settings = { name: this.name, count: this.count, layout: this.#layout, handler, value, handOverMs };
+    const settings = {
+      name: this.name,
+      count: this.count,
+      layout: this.#layout,
+      mismatch: this.#mismatch,
+      handler,
+      value,
+      handOverMs,
+      warn: limitedWarnings(store.clock),
+    };
     await outsideHoldScope(() => outsideTrace(() => this.#keepJoining(settings, ctx)));
   }
 
@@ -166,6 +182,7 @@ export class Partitions {
         await new PartitionsMember(settings, session, membership).run();
       } catch (error) {
         if (ctx.isDone || (store.state.is === "closed" && store.state.error === null)) return;
+        if (hasCode(error, "PERMISSION_DENIED")) throw permissionDenied(this.#layout, error);
         // The client itself warns about outages and lost sessions.
         if (hasCode(error, "EVICTED", "NO_SPACE")) {
           const message = `partitions.own: trying to join ${this.#description} again: ${reasonOf(error)}`;
@@ -178,9 +195,9 @@ export class Partitions {
     }
   }
 
-  async #owners(): Promise<Cache<string>> {
+  async #cache(): Promise<Cache<string>> {
     const { store } = this.#source;
-    const prefix = this.#layout.owners;
+    const { prefix } = this.#layout;
     const caches = ownerCaches.get(store) ?? new Map<ByteString, Promise<Cache<string>>>();
     const opening = caches.get(prefix) ?? Cache.open(store, prefixRange(prefix), { prefix, codec: plain });
     ownerCaches.set(store, caches.set(prefix, opening));
@@ -194,4 +211,10 @@ export class Partitions {
       throw error;
     }
   }
+}
+
+function permissionDenied({ prefix }: PartitionsLayout, cause: unknown): QuorateError {
+  const prefixes = `${JSON.stringify(textOf(prefix))} and "session/"`;
+  const message = `partitions.own: ${reasonOf(cause)}: grant read and write access to the prefixes ${prefixes}`;
+  return new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, message, { cause });
 }
