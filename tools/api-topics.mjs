@@ -18,6 +18,7 @@ const TOPICS = {
   Queues: ["queue", "relay", "interfaces", "message-"].map((name) => `client/work/${name}`),
   Topics: ["client/work/topics"],
   "Locks, elections and barriers": ["client/coordination"],
+  Partitions: ["client/coordination/partitions"],
   "Counters, IDs and rate limiters": ["atomic", "counter", "sharded", "block", "snowflake", "rate"].map(
     (name) => `client/coordination/${name}`,
   ),

@@ -51,7 +51,7 @@ const REQUIRED = [
   ...inFolder("test/release", ["data", "postgres-data", "surface", "types", "flag-defaults", "member-defaults"]),
   ...inFolder("test/release", ["differential", "edited-tests", "generated-programs"]),
   ...inFolder("test/release", ["mixed-scenarios", "releases", "rolling-upgrade"]),
-  ...inFolder("test/simulation", ["partition-latency", "smoke"]),
+  ...inFolder("test/simulation", ["partition-latency", "partition-owners", "smoke"]),
   // No request returns what its role may not read.
   "test/conformance/readable-keys.slow.test.ts",
   // The check of a deploy against exported histories.

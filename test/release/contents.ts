@@ -11,6 +11,7 @@ import { keptSteps } from "./scenarios/kept-steps.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
 import { limitedRetries } from "./scenarios/limited-retries.ts";
+import { partitions } from "./scenarios/partitions.ts";
 import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
@@ -43,6 +44,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "failing-steps": failingSteps,
   "kept-steps": keptSteps,
   "late-outcome": lateOutcome,
+  partitions,
   replicas,
   "replica-hints": replicaHints,
   ...versionedDefaults,
