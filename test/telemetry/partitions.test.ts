@@ -53,14 +53,16 @@ scenario("a scrape skips the keys of owners and of the application", async ({ q,
 scenario("more than 100 names cause a warning, and displace none that is used", async ({ q, read, warnings }) => {
   for (let at = 0; at < 100; at++) await q.kv.put(`partitions/s${at}//count`, "1");
   assert.equal((await read())["unreadable"], 0);
-  await q.partitions("used", { count: 2 }).ownerOf("key");
+  await q.kv.put("partitions/used//count", "2");
+  q.partitions("used", { count: 2 });
   const { unreadable, used, ...others } = await read();
   assert.deepEqual([unreadable, used, Object.keys(others).length], [1, 2, 99]);
   assert.match(warnings.join(), /over 100 names/);
 });
 
 scenario("a role reports what it may read, and only a failure warns", async ({ t, q, store, read, warnings }) => {
-  await q.partitions("mine", { count: 2 }).ownerOf("key");
+  await q.kv.put("partitions/mine//count", "2");
+  q.partitions("mine", { count: 2 });
   let error = new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "not this key");
   t.mock.method(store, "range", () => Promise.reject(error));
   assert.deepEqual(await read(), { mine: 2, unreadable: 0 });
