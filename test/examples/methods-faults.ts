@@ -107,6 +107,14 @@ export const FAULTS: readonly Fault[] = [
     "releaseOps(transaction, record)",
   ),
   fault("hashing", "smaller-ring-moves-all-points", /^the servers that lost keys: /, ...RING_DEPENDS_ON_SIZE),
+  fault(
+    "partitions",
+    "shares-ignore-current-owners",
+    /^partitions that moved: got \d+, expected 6$/,
+    "client/placement/shares.ts",
+    '(held.get(owner ?? "") ?? free).push(partition)',
+    "free.push(partition)",
+  ),
   fault("growth", "larger-ring-moves-all-points", /^the servers that gained keys: /, ...RING_DEPENDS_ON_SIZE),
   fault(
     "growth",
