@@ -243,6 +243,7 @@ export {
   SagaType,
   type StartSagaOptions,
 } from "./client/transactions/saga/sagas.ts";
+export { kvParticipant } from "./client/transactions/store/kv-participant.ts";
 export { storeParticipant } from "./client/transactions/store/store-participant.ts";
 export { TransactionKv, type TransactionKvOptions } from "./client/transactions/store/transaction-kv.ts";
 export { type BarrierResult, type CallBarrier, type Passed } from "./client/transactions/tcc/barrier.ts";

@@ -29,8 +29,8 @@ const OPTIONS: Spec<TransactionKvOptions> = {
 };
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
-export function checkedLocking(options: TransactionKvOptions): Locking | null {
-  const { locking = "optimistic", lockTimeoutMs } = checkOptions("tx.on", options, OPTIONS);
+export function checkedLocking(options: TransactionKvOptions, call: string = "tx.on"): Locking | null {
+  const { locking = "optimistic", lockTimeoutMs } = checkOptions(call, options, OPTIONS);
   return lockingOf(locking, lockTimeoutMs);
 }
 
