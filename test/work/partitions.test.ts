@@ -246,3 +246,16 @@ test("own() names the prefixes that a role lacks", async (t) => {
   const expected = { code: "PERMISSION_DENIED", message: /"partitions\/rooms\/\/" and "session\/"/ };
   await assert.rejects(fleet.runUntil(rooms.own(ignore)), expected);
 });
+
+test("an expiry that the watch shows before the session's timer fires is not reported as an eviction", async (t) => {
+  const fleet = new Fleet();
+  const { clock } = (await fleet.start("a")).store;
+  const now = clock.now.bind(clock);
+  t.mock.method(clock, "now", () => now() + 60_000);
+  fleet.server.expire(fleet.runs[0].hold.session.id);
+  await fleet.advance(1_000);
+  assert.deepEqual(
+    [fleet.runs[0].signal.reason.code, fleet.warned("deleted by"), fleet.shares],
+    ["SESSION_LOST", [], [8]],
+  );
+});

@@ -75,6 +75,8 @@ export class PartitionsMember {
     const membership = new Hold(what, { session, key, revision });
     try {
       for await (const state of listAndWatch(session.store, prefixRange(layout.prefix), { signal: ctx.signal })) {
+        // After a pause, the watch can show the expired keys before the session's timer fires.
+        session.assertHeld();
         this.#apply(state);
         if (!this.#members.has(this.#id)) throw evicted(what);
         this.#schedule();
