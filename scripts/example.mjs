@@ -1,6 +1,7 @@
 // `npm run example NAME`: runs a program from examples/, with its imports of "quorate" resolved to src/. The program
 // connects to QUORATE_ENDPOINTS, or to the cluster of `npm start`.
 //
+//   npm run example bank
 //   npm run example mutex
 //   npm run example recipes/migrations
 import { existsSync, globSync } from "node:fs";
@@ -12,10 +13,10 @@ import { entryBySpecifier, root } from "./package/project.mjs";
 const folder = join(root, "examples");
 
 const [name = "", ...rest] = process.argv.slice(2);
-const file = join(folder, `${name}.ts`);
-if (name === "" || !existsSync(file)) {
-  const names = globSync("{*,recipes/*,fleet/*,methods/*,order/main}.ts", { cwd: folder }).map((found) =>
-    found.replaceAll(sep, "/").replace(/\.ts$/, ""),
+const file = [join(folder, `${name}.ts`), join(folder, name, "main.ts")].find((path) => existsSync(path));
+if (name === "" || file === undefined) {
+  const names = globSync("{*,recipes/*,methods/*,*/main}.ts", { cwd: folder }).map((found) =>
+    found.replaceAll(sep, "/").replace(/(\/main)?\.ts$/, ""),
   );
   process.stderr.write(`there is no example "${name}": give one of ${names.sort().join(", ")}\n`);
   process.exit(2);

@@ -25,5 +25,6 @@ process.on("message", (message) => {
   process.send?.("done");
 });
 
-await startMember(options);
+const member = await startMember(options);
+process.once("SIGTERM", () => void member.stop().then(() => process.exit()));
 ready();

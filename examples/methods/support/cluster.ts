@@ -30,12 +30,39 @@ export async function startMembers(
   engine: string,
   priorities: Readonly<Record<string, number>> = {},
 ): Promise<Member[]> {
+  return await Promise.all(
+    (await configureMembers(demo, names, engine, priorities)).map(async (options) => {
+      const {
+        name,
+        listenClientUrls: [url = ""],
+      } = options;
+      const start = (): Promise<ChildProcess> => demo.start("member", JSON.stringify(options));
+      const member: Member = {
+        name,
+        url,
+        process: await start(),
+        restart: async () => {
+          member.process = await start();
+        },
+      };
+      return member;
+    }),
+  );
+}
+
+/** Chooses the ports and data directories of a new cluster. */
+export async function configureMembers(
+  demo: Demo,
+  names: readonly string[],
+  engine: string,
+  priorities: Readonly<Record<string, number>> = {},
+): Promise<MemberOptions[]> {
   const initialCluster = await Promise.all(names.map(async (name) => ({ name, peerUrls: [await freeUrl()] })));
   const token = randomUUID().slice(0, 8);
   return await Promise.all(
-    initialCluster.map(async ({ name, peerUrls }) => {
+    initialCluster.map(async ({ name, peerUrls }): Promise<MemberOptions> => {
       const url = await freeUrl();
-      const options: MemberOptions = {
+      return {
         name,
         engine,
         priority: priorities[name] ?? 0,
@@ -48,16 +75,6 @@ export async function startMembers(
         initialClusterState: "new",
         initialClusterToken: token,
       };
-      const start = (): Promise<ChildProcess> => demo.start("member", JSON.stringify(options));
-      const member: Member = {
-        name,
-        url,
-        process: await start(),
-        restart: async () => {
-          member.process = await start();
-        },
-      };
-      return member;
     }),
   );
 }

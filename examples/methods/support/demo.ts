@@ -14,6 +14,7 @@ export class Demo implements AsyncDisposable {
   #closing: Promise<void> | undefined;
   #isExiting = false;
   readonly #handlers = Object.entries({
+    SIGHUP: () => this.#exit(129),
     SIGINT: () => this.#exit(130),
     SIGTERM: () => this.#exit(143),
     uncaughtException: (error: unknown) => {
@@ -26,6 +27,15 @@ export class Demo implements AsyncDisposable {
     for (const [event, handler] of this.#handlers) process.on(event, handler);
   }
 
+  get isClosing(): boolean {
+    return this.#closing !== undefined;
+  }
+
+  /** Runs `cleanup` when the demonstration ends, also on Ctrl-C. The last one added runs first. */
+  defer(cleanup: () => Promise<void>): void {
+    this.#cleanups.push(cleanup);
+  }
+
   /** Starts a program. If it exits before it is stopped, the demonstration fails with the program's output. */
   spawn(
     file: string,
@@ -33,13 +43,7 @@ export class Demo implements AsyncDisposable {
     variables: NodeJS.ProcessEnv = {},
     stop: typeof kill = kill,
   ): ChildProcess {
-    // Settings for your own cluster must not reach these processes.
-    const inherited = Object.entries(process.env).filter(([name]) => !/^(QUORATE|ETCD|ETCDCTL)_/.test(name));
-    const NODE_COMPILE_CACHE = join(root, "node_modules/.cache/compiled");
-    const child = spawn(file, args, {
-      env: { NODE_COMPILE_CACHE, ...Object.fromEntries(inherited), ...variables },
-      stdio: ["ignore", "pipe", "pipe", file === process.execPath ? "ipc" : "ignore"],
-    });
+    const child = spawnChild(file, args, variables);
     let output = "";
     for (const stream of [child.stdout, child.stderr])
       stream?.on("data", (chunk: Buffer) => (output += chunk.toString()));
@@ -82,6 +86,17 @@ export class Demo implements AsyncDisposable {
     this.#isExiting = true;
     void this[Symbol.asyncDispose]().finally(() => process.exit(code));
   }
+}
+
+/** Starts a program with piped output. The caller must stop it. */
+export function spawnChild(file: string, args: readonly string[], variables: NodeJS.ProcessEnv): ChildProcess {
+  // Settings for your own cluster must not reach these processes.
+  const inherited = Object.entries(process.env).filter(([name]) => !/^(QUORATE|ETCD|ETCDCTL)_/.test(name));
+  const NODE_COMPILE_CACHE = join(root, "node_modules/.cache/compiled");
+  return spawn(file, args, {
+    env: { NODE_COMPILE_CACHE, ...Object.fromEntries(inherited), ...variables },
+    stdio: ["ignore", "pipe", "pipe", file === process.execPath ? "ipc" : "ignore"],
+  });
 }
 
 /** Ends a process as a crash would: it cannot flush, release or deregister anything. */
