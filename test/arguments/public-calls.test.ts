@@ -181,6 +181,7 @@ const CALLS: readonly (readonly [Call, string])[] = [
   [(o) => api.storeBarrier(q.kv, "a", o), "keepMs"],
   [(o) => api.storeBarrier(q.kv, "a").once("a/run", noop, o), "timeoutMs attempts"],
   [(o) => api.httpParticipant("a", url, plus(o, { secret })), "timeoutMs attemptTimeoutMs maxBytes fetch now"],
+  [(o) => api.kvParticipant("a", q.kv, o), "locking lockTimeoutMs"],
   [
     (o) => api.participantHandler(api.storeParticipant("a", q.kv), plus(o, { secret, work: noop })),
     "work windowMs idleMs maxBranches maxBytes",
