@@ -22,7 +22,7 @@ const files = globSync("examples/**/*.ts", { cwd: root })
 /** Framework examples need other packages or servers, and the others are modules that an example loads. */
 const isRunnable = (file: string): boolean =>
   !file.startsWith("examples/frameworks/") &&
-  !["examples/fleet/words.ts", "examples/order/handlers.ts", "examples/recipes/stores.ts"].includes(file);
+  !["examples/order/handlers.ts", "examples/recipes/stores.ts"].includes(file);
 
 async function run(file: string, endpoints: string): Promise<string> {
   const name = file.slice("examples/".length, -".ts".length);

@@ -15,6 +15,7 @@ export const CONTENTS = [
       ["Tutorial", "docs/tutorial.md"],
       "docs/concepts.md",
       "docs/methods.md",
+      "docs/bank.md",
       ["Comparison", "docs/comparison.md"],
       "docs/guarantees.md",
       "docs/performance.md",
