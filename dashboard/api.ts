@@ -4,7 +4,7 @@ import type { ActionName, ErrorBody, Input, Output, QueryName } from "../src/das
 /**
  * The request timeouts are slightly longer than the server's, so that the server's more specific error arrives first.
  */
-const QUERY_TIMEOUT_MS = 10_000;
+const QUERY_TIMEOUT_MS = 12_000;
 const ACTION_TIMEOUT_MS = 70_000;
 
 /** A route's input type, with optional fields that may also be undefined. */

@@ -49,12 +49,20 @@ const REMEDIES: Readonly<Record<string, string>> = {
   CORRUPT: "The members' data differs. Compare them with quorate endpoint hashkv --cluster.",
 };
 
-function alarmsOf({ members }: ClusterView): string[] {
+export function alarmsOf({ members }: ClusterView): string[] {
   const errors = members.flatMap(({ status }) => status?.errors ?? []);
   return [...new Set(errors.flatMap((text) => /alarm:\s*(\w+)/.exec(text)?.[1] ?? []))];
 }
 
-export function ClusterNotices({ cluster }: { cluster: ClusterView }): ReactNode {
+export function Alarms({ cluster }: { cluster: ClusterView }): ReactNode {
+  return alarmsOf(cluster).map((alarm) => (
+    <Notice key={alarm} tone="bad">
+      <strong>{alarm} alarm.</strong> {REMEDIES[alarm]}
+    </Notice>
+  ));
+}
+
+function ClusterNotices({ cluster }: { cluster: ClusterView }): ReactNode {
   if (cluster.database !== undefined) return null;
   return (
     <>
@@ -63,11 +71,7 @@ export function ClusterNotices({ cluster }: { cluster: ClusterView }): ReactNode
           <strong>No leader.</strong> The cluster cannot accept writes until a majority of its members elect one.
         </Notice>
       )}
-      {alarmsOf(cluster).map((alarm) => (
-        <Notice key={alarm} tone="bad">
-          <strong>{alarm} alarm.</strong> {REMEDIES[alarm]}
-        </Notice>
-      ))}
+      <Alarms cluster={cluster} />
     </>
   );
 }
@@ -88,6 +92,9 @@ export function ClusterStats({ cluster }: { cluster: ClusterView }): ReactNode {
   const { members } = cluster;
   const leader = members.find(({ id }) => id === cluster.leader);
   const statuses = members.flatMap(({ status }) => status ?? []);
+  // Without any leader, the number that respond shows how far the cluster is from a quorum.
+  const leaderless = cluster.leaderless?.length ?? 0;
+  const cutOff = leaderless < statuses.length ? leaderless : 0;
   const alarms = alarmsOf(cluster);
   const size = highest(cluster, "sizeBytes");
   const quota = Math.min(...statuses.map(({ quotaBytes }) => quotaBytes ?? Infinity));
@@ -101,9 +108,9 @@ export function ClusterStats({ cluster }: { cluster: ClusterView }): ReactNode {
       />
       <Stat
         label="Members"
-        value={`${statuses.length} of ${members.length}`}
-        tone={members.some(({ error }) => error !== null) ? "warn" : "good"}
-        hint="responding"
+        value={`${statuses.length - cutOff} of ${members.length}`}
+        tone={leaderless > 0 || members.some(({ error }) => error !== null) ? "warn" : "good"}
+        hint={cutOff > 0 ? `${cutOff} more without a leader` : "responding"}
       />
       <Stat
         label="Revision"
@@ -182,7 +189,7 @@ function Members({ cluster }: { cluster: ClusterView }): ReactNode {
               </>
             ),
           },
-          { header: "Role", cell: (member) => <Role member={member} leader={cluster.leader} /> },
+          { header: "Role", cell: (member) => <Role member={member} cluster={cluster} /> },
           {
             header: "Client URL",
             cell: ({ clientUrls, error }) => (
@@ -210,9 +217,10 @@ function Members({ cluster }: { cluster: ClusterView }): ReactNode {
   );
 }
 
-function Role({ member, leader }: { member: ClusterMember; leader: string | null }): ReactNode {
+function Role({ member, cluster }: { member: ClusterMember; cluster: ClusterView }): ReactNode {
   if (member.error !== null) return <Badge tone="bad">Unreachable</Badge>;
-  if (member.id === leader) return <Badge tone="good">Leader</Badge>;
+  if (cluster.leaderless?.includes(member.id)) return <Badge tone="bad">No leader</Badge>;
+  if (member.id === cluster.leader) return <Badge tone="good">Leader</Badge>;
   if (member.status === null) return <Badge>Not contacted</Badge>;
   return <Badge tone="info">{member.isLearner ? "Learner" : "Follower"}</Badge>;
 }

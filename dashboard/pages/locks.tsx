@@ -3,6 +3,7 @@ import type { LockKind, LockView } from "../../src/dashboard/routes/locks.ts";
 import {
   Badge,
   Card,
+  Code,
   Empty,
   formatCount,
   href,
@@ -136,7 +137,27 @@ function LockDetail({ kind, name }: { kind: LockKind; name: string }): ReactNode
           </Card>
         )}
       </Loaded>
+      {live.data && <Revocation claims={live.data.claims} holder={holder.toLowerCase()} />}
     </Page>
+  );
+}
+
+function Revocation({ claims, holder }: { claims: LockView["claims"]; holder: string }): ReactNode {
+  const leases = [...new Set(claims.filter(({ holds }) => holds).map(({ lease }) => lease))];
+  if (leases.length === 0) return null;
+  return (
+    <Card title={`If a ${holder} is stuck`} padded>
+      <div>
+        <strong>Stop its process first, unless its writes are fenced.</strong> It learns of a revocation late, and
+        continues to work while its successor starts. Copy this command before you stop it, because the page then shows
+        the successor's lease. Run it with your store's <code>--endpoints</code>:
+      </div>
+      <Code>quorate lease revoke {leases.length === 1 ? leases[0] : "LEASE"}</Code>
+      <div>
+        This ends everything that the client holds on that lease: locks, leaderships, partitions, service registrations
+        and claimed work. Do not delete the key instead, because the {holder} may never notice.
+      </div>
+    </Card>
   );
 }
 

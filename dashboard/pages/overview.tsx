@@ -17,7 +17,9 @@ import {
   Time,
   useLive,
 } from "../components/index.ts";
-import { ClusterNotices, ClusterStats } from "./cluster.tsx";
+import { usePolled } from "../live.ts";
+import { Attention } from "./attention.tsx";
+import { Alarms, alarmsOf, ClusterStats } from "./cluster.tsx";
 import { Activity } from "./work/activity.tsx";
 import { OutageNotice } from "./work/outages.tsx";
 import { Count, OneLine, StatusBadge, WorkerCount, WorkLink } from "./work/parts.tsx";
@@ -26,11 +28,14 @@ import { Count, OneLine, StatusBadge, WorkerCount, WorkLink } from "./work/parts
 const INTERVAL_MS = 5_000;
 
 export function OverviewPage(): ReactNode {
-  const work = useLive("getOverview", {}, INTERVAL_MS);
+  const work = usePolled<Overview>("getOverview", {}, INTERVAL_MS);
   const cluster = useLive("getCluster", {});
+  const hasAlarm = cluster.data !== undefined && alarmsOf(cluster.data).length > 0;
+  const lacksWorkers = (work.data?.lackingWorker ?? 0) > 0 || work.data?.outages !== undefined;
   return (
     <Page title="Overview">
-      {cluster.data && <ClusterNotices cluster={cluster.data} />}
+      {cluster.data && <Alarms cluster={cluster.data} />}
+      <Attention hasOtherProblem={hasAlarm || lacksWorkers} />
       <Loaded live={work}>
         {(overview) => (
           <>

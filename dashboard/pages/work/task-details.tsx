@@ -24,7 +24,7 @@ import { MessageForm, PendingMessages } from "./task-messages.tsx";
 import { TaskOutputs } from "./task-outputs.tsx";
 import { isFinished, StateBadge, stageLabel, TaskActions, WorkerLink } from "./task-state.tsx";
 import { Timeline } from "./task-timeline.tsx";
-import { TaskLink, Waits } from "./task-waits.tsx";
+import { attemptsOf, TaskLink, Waits } from "./task-waits.tsx";
 
 /** Every request reads all the task's steps, so a task with more than this is polled less often. */
 const MANY_STEPS = 1_000;
@@ -138,7 +138,7 @@ function Summary({ type, task }: { type: string; task: TaskView }): ReactNode {
           ["Postponed", task.postponed && `${task.postponed.code}: ${task.postponed.message}`],
           ["Parent", task.parent && <TaskLink task={task.parent} />],
           ["Reason", task.reason],
-          ["Attempts", task.attempts],
+          ["Attempts", attemptsOf(task)],
           ["Submitted", submittedAt && <Time ms={submittedAt} />],
           ["Due", task.waitingFor ? undefined : dueAt && <Time ms={dueAt} />],
           ["Finished", finishedAt && <Time ms={finishedAt} />],

@@ -6,7 +6,7 @@ import { Badge, formatDuration, href, type RowAction, SelectableTable, send, Tim
 import { KEEP_STEPS } from "./keep-steps.ts";
 import { OneLine, plural } from "./parts.tsx";
 import { isFinished, StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
-import { hasStepBackoff, mayHaveStepBackoff, summarizeWaits } from "./task-waits.tsx";
+import { attemptsOf, hasStepBackoff, mayHaveStepBackoff, summarizeWaits } from "./task-waits.tsx";
 
 const ACTIONS: readonly RowAction<TaskRow>[] = [
   {
@@ -96,7 +96,7 @@ export function TaskTable({
           cell: (task) => task.finishedAt !== undefined && <Time ms={task.finishedAt} />,
         },
         { header: "Duration", numeric: true, cell: (task) => <Duration task={task} /> },
-        { header: "Attempts", numeric: true, cell: (task) => task.attempts },
+        { header: "Attempts", numeric: true, cell: attemptsOf },
         { header: "Actions", cell: (task) => <TaskActions task={task} waits={task.waitingFor} /> },
       ]}
     />

@@ -1,5 +1,6 @@
 /** Describes what a suspended task waits for. */
 import type { ReactNode } from "react";
+import type { StepAttempts } from "../../../src/dashboard/routes/step-attempts.ts";
 import type { TaskReference, TaskWait } from "../../../src/index.ts";
 import { href, Time } from "../../components/index.ts";
 
@@ -35,6 +36,17 @@ export function Waits({ waits }: { waits: readonly TaskWait[] }): ReactNode {
       ))}
       {waits.length >= MAX_WAITS && <li className="muted">The timeline has any further waits.</li>}
     </ul>
+  );
+}
+
+/** A step's own attempts do not count as its task's. */
+export function attemptsOf({ attempts, failingStep }: StepAttempts & { readonly attempts?: number }): ReactNode {
+  if (failingStep === undefined) return attempts;
+  return (
+    <span className="step-attempts">
+      {failingStep.failures} of step <bdi>{failingStep.name}</bdi>
+      {(attempts ?? 0) > 0 && `, ${attempts} of the task`}
+    </span>
   );
 }
 

@@ -27,6 +27,8 @@ export interface ActivityView {
   readonly buckets: readonly Record<"at" | "done" | "failed" | "retried", number>[];
   /** In the last hour, whatever the period. The most frequent come first. */
   readonly failingSteps: { readonly rows: readonly FailingStepRow[]; readonly count: number };
+  /** Set if some task types were left out. */
+  readonly isTruncated?: true;
 }
 
 /** Without `type`, it adds up all task types. */
@@ -34,8 +36,8 @@ export const getActivity: Query<{ type?: string; period: Period }, ActivityView>
   { type: is.text, period: required(is.oneOf("hour", "day")) },
   async ({ type, period }, context) => {
     const { q, call } = context;
-    const names = type === undefined ? (await namesOf("task", context)).slice(0, MAX_NAMES) : [type];
-    const all = await mapBatched(names, async (name) => {
+    const names = type === undefined ? await namesOf("task", context) : [type];
+    const all = await mapBatched(names.slice(0, MAX_NAMES), async (name) => {
       const activity = await q.tasks.type(name).activity(call);
       return { outcomes: activity[period], steps: stepRows(name, activity, q.store.clock.wallClock()) };
     });
@@ -49,7 +51,12 @@ export const getActivity: Query<{ type?: string; period: Period }, ActivityView>
       return { at: (first + index) * bucketMs, done, failed, retried };
     });
     const rows = all.flatMap(({ steps }) => steps).sort((a, b) => b.failures - a.failures);
-    return { bucketMs, buckets, failingSteps: { rows: rows.slice(0, MAX_STEP_ROWS), count: rows.length } };
+    return {
+      bucketMs,
+      buckets,
+      failingSteps: { rows: rows.slice(0, MAX_STEP_ROWS), count: rows.length },
+      ...(names.length > MAX_NAMES && { isTruncated: true as const }),
+    };
   },
 );
 

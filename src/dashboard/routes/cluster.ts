@@ -6,6 +6,8 @@ import { type Context, type NoInput, type Query, query } from "../route.ts";
 export interface ClusterView extends ClusterStatus {
   /** The duration of one linearizable read, or null if it failed. */
   readonly readMs: number | null;
+  /** The IDs of the members that respond but know no leader, as in an election or when cut off from their peers. */
+  readonly leaderless?: readonly string[];
   /** Set if the store is kept in a database server. It then has no members. */
   readonly database?: DatabaseStatus;
 }
@@ -23,7 +25,9 @@ export const getCluster: Query<NoInput, ClusterView> = query({}, async (_input, 
   if (store.clusterStatus === undefined)
     throw invalidArgument("this store does not report cluster status: use a client from connect() or start()");
   const readMs = await timeRead(context);
-  return { ...(await store.clusterStatus(context.call)), readMs };
+  const cluster = await store.clusterStatus(context.call);
+  const leaderless = cluster.members.filter(({ status }) => status?.errors.some((text) => text.includes("no leader")));
+  return { ...cluster, readMs, leaderless: leaderless.map(({ id }) => id) };
 });
 
 async function timeRead({ q, call }: Context): Promise<number | null> {

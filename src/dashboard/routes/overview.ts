@@ -1,7 +1,9 @@
-/** Defines the route of the home page: totals, the largest backlogs and the latest failures. */
+/** Defines the route of the home page: what needs attention, totals, the largest backlogs and the latest failures. */
 
+import * as is from "../../shared/arguments/rules.ts";
 import { tasksToShow } from "../encryption.ts";
-import { type Context, type NoInput, type Query, query } from "../route.ts";
+import { type Context, type Query, query } from "../route.ts";
+import { type Check, runChecks } from "./attention.ts";
 import { queueRow } from "./queues.ts";
 import { type TaskRow, taskRow, typeRow } from "./tasks.ts";
 import { MAX_NAMES, mapBatched, namesOf, readableKinds, type WorkerStatus } from "./work-lists.ts";
@@ -53,7 +55,13 @@ export interface Overview {
 const ROWS = 10;
 const OUTAGES = 3;
 
-export const getOverview: Query<NoInput, Overview> = query({}, async (_, context) => {
+/** The page requests `attention` separately, because it needs the checks most when the totals cannot be read. */
+export const getOverview: Query<{ attention?: boolean }, Overview | Check[]> = query(
+  { attention: is.boolean },
+  async ({ attention }, context) => (attention === true ? await runChecks(context) : await readTotals(context)),
+);
+
+async function readTotals(context: Context): Promise<Overview> {
   const { task, queue } = await readableKinds((kind) => namesOf(kind, context));
   const types = await mapBatched(task?.slice(0, MAX_NAMES) ?? [], async (name): Promise<BacklogRow> => {
     const { counts, lowerBounds: states, stages, ...row } = await typeRow(name, context);
@@ -130,7 +138,7 @@ export const getOverview: Query<NoInput, Overview> = query({}, async (_, context
     limitedTo: [task, queue].some((names) => (names?.length ?? 0) > MAX_NAMES) ? MAX_NAMES : null,
     denied: task === null ? "task" : queue === null ? "queue" : null,
   };
-});
+}
 
 async function recentFailures(types: readonly string[], context: Context): Promise<TaskRow[]> {
   const newest = async (names: readonly string[], limit: number): Promise<TaskRow[]> => {

@@ -11,9 +11,13 @@ import {
 import { tasksToShow } from "../encryption.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";
+import { type StepAttempts, stepAttempts } from "./step-attempts.ts";
 import { STEP_FILTER, type StepFilter, TASK, type TimelineView, timelineView } from "./task-steps.ts";
 
-export interface TaskView extends Omit<TaskDetails<unknown>, "input" | "steps" | "pendingMessages">, TimelineView {
+export interface TaskView
+  extends Omit<TaskDetails<unknown>, "input" | "steps" | "pendingMessages">,
+    TimelineView,
+    StepAttempts {
   readonly waitingFor?: readonly TaskWait[];
   readonly attempts?: number;
   readonly reason?: string;
@@ -51,8 +55,10 @@ export const getTask: Query<TaskReference & StepFilter, TaskView> = query(
   { ...TASK, ...STEP_FILTER },
   async (task, context) => {
     const details = await detailsOf(task, context);
+    const waits = details.steps?.filter(({ state }) => state === "waiting");
     return {
       ...details,
+      ...(await stepAttempts(task, waits, context)),
       ...timelineView(details, task),
       input: previewJson(details.input),
       result: "result" in details ? previewJson(details.result) : null,

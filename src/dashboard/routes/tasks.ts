@@ -12,6 +12,7 @@ import { tasksToShow, typeToWrite } from "../encryption.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
 import { previewLine, truncate } from "./payload.ts";
+import { type StepAttempts, stepAttempts } from "./step-attempts.ts";
 import { FILTER_FIELDS, type FilterFields, filterOf } from "./task-filter.ts";
 import { parseValue, TASK } from "./task-steps.ts";
 import {
@@ -36,7 +37,7 @@ export interface TaskTypeRow extends WorkerStatus {
   readonly backlog: number;
 }
 
-export interface TaskRow extends Omit<TaskPageEntry, "input"> {
+export interface TaskRow extends Omit<TaskPageEntry, "input">, StepAttempts {
   /** The start of the input, as one line of text. */
   readonly input: string | null;
 }
@@ -70,6 +71,12 @@ export function taskRow({ input, reason, stage, key, ...task }: TaskPageEntry): 
     input: previewLine(input),
     ...(reason !== undefined && { reason: truncate(reason) }),
   };
+}
+
+function rowsWithSteps(tasks: readonly TaskPageEntry[], context: Context): Promise<TaskRow[]> {
+  return Promise.all(
+    tasks.map(async (task) => ({ ...taskRow(task), ...(await stepAttempts(task, task.waitingFor, context)) })),
+  );
 }
 
 export async function typeRow(name: string, context: Context, maxExamined = 0): Promise<TaskTypeRow> {
@@ -119,10 +126,10 @@ async function findInTypes(id: string, after: string | undefined, context: Conte
     const { tasks } = await tasksToShow(context)
       .type(type)
       .page({ ...call, prefix: id, limit: 1, details: true });
-    return tasks.filter((task) => task.id === id).map(taskRow);
+    return tasks.filter((task) => task.id === id);
   });
   const cursor = types.length > SEARCH_TYPES ? (types.at(-2) ?? null) : null;
-  return { tasks: found.flat(), cursor, sortedBy: "id", reached: undefined };
+  return { tasks: await rowsWithSteps(found.flat(), context), cursor, sortedBy: "id", reached: undefined };
 }
 
 export const listTasks: Query<TaskQuery, TaskRows> = query(
@@ -139,7 +146,7 @@ export const listTasks: Query<TaskQuery, TaskRows> = query(
     const page = await tasksToShow(context)
       .type(type)
       .page({ ...filterOf(fields), ...call, cursor: cursor ?? null, limit: PAGE_SIZE, order: "newest", details: true });
-    return { ...page, tasks: page.tasks.map(taskRow), reached: page.reached };
+    return { ...page, tasks: await rowsWithSteps(page.tasks, context), reached: page.reached };
   },
 );
 

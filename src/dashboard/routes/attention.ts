@@ -1,0 +1,181 @@
+/** Looks for what needs an operator's attention. Each check has bounded reads, and fails independently of the others. */
+import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
+import { surveyOwnership } from "../../client/coordination/partitions/ownership.ts";
+import { instancesByService } from "../../client/discovery/registry/instance-snapshot.ts";
+import { ALL_SERVICES, parseServiceKey } from "../../client/discovery/registry/keys.ts";
+import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
+import { OWNERS, SLOTS } from "../../client/transactions/coordinator/records.ts";
+import { BRANCHES } from "../../client/transactions/store/layout.ts";
+import { isError } from "../../errors.ts";
+import { isUnauthenticated } from "../identity.ts";
+import type { Context } from "../route.ts";
+import { type FailingStepRow, getActivity } from "./activity.ts";
+import { getCluster } from "./cluster.ts";
+import { stepAttempts } from "./step-attempts.ts";
+import { listStuckSagas, type SagaName } from "./transactions.ts";
+import { MAX_NAMES } from "./work-lists.ts";
+
+export interface Finding {
+  /** Identifies the finding among those of its check, from one request to the next. */
+  readonly subject: string;
+  /** Completes a sentence that starts with the subject. */
+  readonly problem: string;
+  /** The parameters of the check's page that show the subject. */
+  readonly params?: Readonly<Record<string, string>>;
+  /** Set if the state also occurs in normal operation, and its age is not stored: how long it must be observed. */
+  readonly graceMs?: number;
+  /** A busy system always has such findings, so the page does not mention one during `graceMs`. */
+  readonly isRoutine?: boolean;
+}
+
+interface Result {
+  readonly findings: readonly Finding[];
+  /** Why there may be other findings. Null if the check has read everything. */
+  readonly unknown: string | null;
+}
+
+export interface Check extends Result {
+  readonly name: string;
+  readonly page: string;
+  readonly params?: Readonly<Record<string, string>>;
+}
+
+/** Shorter than the request's timeout, so that the members are reported while the store is unavailable. */
+const TIMEOUT_MS = 5_000;
+/** Longer than an election, the handover of a partition, or an instance's first health check. */
+const GRACE_MS = 10_000;
+const IN_DOUBT_MS = 60_000;
+const MIN_STEP_FAILURES = 3;
+const RECENT_FAILURE_MS = 300_000;
+const MAX_KEYS = 2_000;
+const MAX_FINDINGS = 100;
+
+const CHECKS: readonly (Omit<Check, keyof Result> & { readonly run: (context: Context) => Promise<Result> })[] = [
+  { name: "Members", page: "cluster", run: checkMembers },
+  { name: "Transactions", page: "transactions", run: checkTransactions },
+  { name: "Sagas", page: "sagas", run: (context) => checkSagas("saga", context) },
+  { name: "Try-confirm-cancel", page: "sagas", params: { kind: "tcc" }, run: (context) => checkSagas("tcc", context) },
+  { name: "Services", page: "services", run: checkServices },
+  { name: "Partitions", page: "partitions", run: checkPartitions },
+  { name: "Steps", page: "tasks", run: checkSteps },
+];
+
+export function runChecks(context: Context): Promise<Check[]> {
+  return Promise.all(
+    CHECKS.map(async ({ run, ...check }): Promise<Check> => {
+      using ctx = new OperationContext(context.q.store.clock, { ...context.call, timeoutMs: TIMEOUT_MS });
+      try {
+        // A check that times out is aborted with the request, once the response is sent.
+        const { findings, unknown } = await ctx.race(run(context));
+        const excess = findings.length > MAX_FINDINGS ? `only ${MAX_FINDINGS} of ${findings.length} are tracked` : null;
+        return { ...check, findings: findings.slice(0, MAX_FINDINGS), unknown: unknown ?? excess };
+      } catch (error) {
+        if (isUnauthenticated(error) || !isError(error)) throw error;
+        return { ...check, findings: [], unknown: reasonOf(error) };
+      }
+    }),
+  );
+}
+
+function reasonOf(error: Error): string {
+  const { message } = error;
+  if (hasCode(error, "PERMISSION_DENIED")) return "you may not read them";
+  return hasCode(error, "TIMEOUT") ? `the store did not respond in ${TIMEOUT_MS / 1_000} s` : message;
+}
+
+async function checkMembers(context: Context): Promise<Result> {
+  if (context.q.store.databaseServer !== undefined) return { findings: [], unknown: null };
+  const { members, leader, leaderless = [] } = await getCluster.run({}, context);
+  const findings: Finding[] = [];
+  const add = (subject: string, problem: string): number => findings.push({ subject, problem, graceMs: GRACE_MS });
+  const hasLeader = leader !== null || members.some(({ status }) => status?.isLeader === true);
+  const uncontacted = members.filter(({ status, error }) => status === null && error === null).length;
+  if (!hasLeader && uncontacted === 0)
+    add("The cluster", "has no leader, and cannot accept writes until a majority of its members elect one");
+  for (const { id, name, error } of members) {
+    if (error !== null) add(`Member ${name || id}`, `is unreachable: ${error}`);
+    else if (leaderless.includes(id))
+      add(`Member ${name || id}`, "reports no leader. Check its peer connections before you restart another member");
+  }
+  return { findings, unknown: uncontacted > 0 ? `${uncontacted} of ${members.length} were not contacted` : null };
+}
+
+async function checkTransactions({ q, call }: Context): Promise<Result> {
+  const ops = [SLOTS, OWNERS, BRANCHES].map((key) => getPrefixOp(key, { countOnly: true, maxCount: MAX_KEYS + 1 }));
+  if ((await readNamed(q.store, { ops }, call)).ops.some(({ count }) => count > MAX_KEYS))
+    return { findings: [], unknown: `there are more than ${MAX_KEYS} records` };
+  const findings = (await q.transactions.list(call))
+    .filter(({ at }) => at === null || q.store.clock.wallClock() - at >= IN_DOUBT_MS)
+    .map(({ name, state, at, waiting, ownerLives }) => ({
+      subject: `Transaction ${name}`,
+      problem: `is in doubt (${state})${waiting.length > 0 ? `, and waits for ${waiting.join(", ")}` : ""}`,
+      ...(at === null && { graceMs: IN_DOUBT_MS, isRoutine: ownerLives }),
+    }));
+  return { findings, unknown: null };
+}
+
+async function checkSagas(kind: SagaName["kind"], context: Context): Promise<Result> {
+  const { rows, next } = await listStuckSagas.run({ kind }, context);
+  const findings = rows.map(({ type, id, unmatched }) => ({
+    subject: `${kind === "tcc" ? "Try-confirm-cancel" : "Saga"} ${type} ${id}`,
+    problem: unmatched ? "is stuck: no running definition matches it" : "is stuck",
+    params: { kind, type, id },
+    ...(unmatched && { graceMs: GRACE_MS }),
+  }));
+  return { findings, unknown: next === null ? null : "only the first page was read" };
+}
+
+async function checkServices({ q, call }: Context): Promise<Result> {
+  const { all } = await readNamed(q.store, { all: getPrefixOp(ALL_SERVICES, { limit: MAX_KEYS, maxCount: 0 }) }, call);
+  const partlyRead = all.more ? parseServiceKey(all.kvs.at(-1)?.key ?? "")?.service : undefined;
+  const findings = [...instancesByService(all.kvs)].flatMap(([name, instances]): Finding[] => {
+    // Draining and maintenance are deliberate.
+    const down = instances.filter(({ state }) => state === "down").length;
+    if (name === partlyRead || down === 0 || instances.some(({ state }) => state === "up")) return [];
+    const problem = `has no healthy instance (${down} down)`;
+    return [{ subject: `Service ${name}`, problem, params: { name }, graceMs: GRACE_MS }];
+  });
+  return { findings, unknown: all.more ? `only the first ${MAX_KEYS} keys were read` : null };
+}
+
+async function checkPartitions({ q, call }: Context): Promise<Result> {
+  // Throws if the user may not list the sets. The survey would report none.
+  await readNamed(q.store, { first: getPrefixOp("partitions/", { limit: 1, keysOnly: true, maxCount: 0 }) }, call);
+  const { sets, isTruncated } = await surveyOwnership(q.store, call);
+  const findings = sets
+    .filter(({ unowned }) => unowned > 0)
+    .map(({ name, count, unowned }) => ({
+      subject: `Partition set ${name}`,
+      problem: `has no owner for ${unowned} of ${count} partitions`,
+      params: { name },
+      graceMs: GRACE_MS,
+    }));
+  return { findings, unknown: isTruncated ? `only the first ${sets.length} sets were read` : null };
+}
+
+async function checkSteps(context: Context): Promise<Result> {
+  const { failingSteps, isTruncated } = await getActivity.run({ period: "hour" }, context);
+  const frequent = failingSteps.rows.filter(({ failures }) => failures >= MIN_STEP_FAILURES);
+  const isFailing = await Promise.all(frequent.map((row) => isStillFailing(row, context)));
+  const findings = frequent
+    .filter((_, index) => isFailing[index])
+    .map(({ type, name, failures, last }) => ({
+      subject: `Step ${name ?? last.step} of ${type}`,
+      problem: name === null ? "is failing" : `has failed ${failures} times in the last hour`,
+      params: { type, id: last.id },
+    }));
+  if (isTruncated) return { findings, unknown: `only the first ${MAX_NAMES} task types were read` };
+  const hasMore = frequent.length === failingSteps.rows.length && failingSteps.count > frequent.length;
+  return { findings, unknown: hasMore ? `only the ${frequent.length} that fail most often were read` : null };
+}
+
+/** The counts cover an hour, so the task with the latest failure tells whether the step has recovered. */
+async function isStillFailing({ type, last: { id, step, at } }: FailingStepRow, context: Context): Promise<boolean> {
+  const { q, call } = context;
+  const { failingStep } = await stepAttempts({ type, id }, [{ kind: "step", name: step }], context);
+  if (failingStep !== undefined) return true;
+  if (q.store.clock.wallClock() - at > RECENT_FAILURE_MS) return false;
+  // An ID sorts before all others that start with it.
+  const { tasks } = await q.tasks.type(type).page({ ...call, prefix: id, limit: 1 });
+  return tasks.some((task) => task.id === id && task.state === "failed");
+}
