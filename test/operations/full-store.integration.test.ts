@@ -64,7 +64,7 @@ test("a member that aborts at every start returns to its heap after a cleanup in
 for (const [name, small, large] of [
   ["quota", quota(2), quota(4)],
   ["heap", heap(64), heap(128)],
-]) {
+] as const) {
   test(`waiting tasks that fill the ${name} can be purged, or run with a larger ${name}`, GUARD, async (t) => {
     const { member, quorate, write, restart, shrink } = await serve(t, small);
     await using q = await connect(member.endpoint, PATIENT);

@@ -7,7 +7,7 @@ process.removeAllListeners("warning");
 for (const [where, createWorld, seeds] of [
   ["in memory", inMemory, "1:8"],
   ["on a cluster", onCluster, "1:1"],
-]) {
+] as const) {
   const [start, count] = (process.env["QUORATE_SEEDS"] ?? seeds).split(":").map(Number);
   for (let seed = start; seed < start + count; seed++)
     test(`former owners are fenced, and partitions settle ${where}, seed ${seed}`, () =>

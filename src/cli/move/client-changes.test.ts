@@ -46,7 +46,7 @@ for (const [name, change, check] of [
   ["a compacted deletion", ({ kv, compact }) => kv.delete("a").then(compact), isKept],
   ["an expiry", ({ expire }) => expire(), isDiscarded],
   ["a compaction", ({ compact }) => compact(), isDiscarded],
-]) {
+] as const) {
   test(`${name} ${check === isKept ? "blocks" : "allows"} a rerun, before or after the last write, also of 0.7`, async () => {
     for (const isOld of [false, true])
       for (const writes of [0, 1, 20])

@@ -30,7 +30,7 @@ for (const [kind, skip, startServer, open] of [
   ["PostgreSQL", missing(POSTGRES), () => PostgresServer.start(), connectPostgres],
   ["a cluster", false, () => ClusterUnderTest.start({ size: 1 }), connect],
   ["etcd", missing(ETCD), () => ClusterUnderTest.start({ size: 1, target: "etcd" }), connect],
-]) {
+] as const) {
   test(`a repeated move to ${kind} refuses after a client's work, but not after an expiry`, { skip }, async (t) => {
     const dataDir = mkdtempSync(join(tmpdir(), "quorate-moving-"));
     t.after(() => rmSync(dataDir, { recursive: true, force: true }));
@@ -71,7 +71,7 @@ for (const [kind, skip, startServer, open] of [
     for (const [flags, stream] of [
       [[], "stdout"],
       [["--write-out=json"], "stderr"],
-    ]) {
+    ] as const) {
       const outcome = await cli([...command, ...flags]);
       assert.equal(outcome.code, 0, outcome.stderr);
       assert.doesNotMatch(outcome.stdout + outcome.stderr, /\\n|--merge/);
