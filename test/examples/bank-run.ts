@@ -1,6 +1,6 @@
 /** Runs `npm run example bank`. */
 import assert from "node:assert/strict";
-import { spawn } from "node:child_process";
+import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -9,7 +9,15 @@ import { root } from "./page.ts";
 
 export const LIMIT = { timeout: 900_000 };
 
-export function startBank(t: TestContext, flags: readonly string[], variables: NodeJS.ProcessEnv = {}) {
+export interface Bank {
+  readonly child: ChildProcess;
+  /** Waits for output, and returns the pattern's first group. */
+  printed(pattern: RegExp): Promise<string>;
+  /** Checks the exit code, and that no process or data remains. Returns the output. */
+  exited(code: number): Promise<string>;
+}
+
+export function startBank(t: TestContext, flags: readonly string[], variables: NodeJS.ProcessEnv = {}): Bank {
   const child = spawn(process.execPath, [join(root, "scripts/example.mjs"), "bank", ...flags], {
     env: { ...process.env, ...variables },
   });
@@ -23,7 +31,6 @@ export function startBank(t: TestContext, flags: readonly string[], variables: N
 
   return {
     child,
-    /** Waits for output, and returns the pattern's first group. */
     async printed(pattern: RegExp): Promise<string> {
       while (!pattern.test(output)) {
         assert.equal(child.exitCode ?? child.signalCode, null, output);
@@ -31,7 +38,6 @@ export function startBank(t: TestContext, flags: readonly string[], variables: N
       }
       return pattern.exec(output)?.[1] ?? "";
     },
-    /** Checks the exit code, and that no process or data remains. Returns the output. */
     async exited(code: number): Promise<string> {
       await closed;
       assert.equal(child.exitCode, code, output);
