@@ -13,7 +13,18 @@ const VARIABLE_KINDS: Readonly<Record<string, readonly string[]>> = {
 };
 
 /** Strings that start like a key, but are inner parts of keys, media types, module names and so on. */
-const NOT_PREFIXES = ["application", "call", "candidate", "cluster", "in-doubt", "log", "quorate", "records", "relay"];
+const NOT_PREFIXES = [
+  "application",
+  "call",
+  "candidate",
+  "cluster",
+  "in-doubt",
+  "log",
+  "owner",
+  "quorate",
+  "records",
+  "relay",
+];
 
 /** Other backends have their own layouts. PostgreSQL stores the same keys as Quorate and etcd. */
 const sources = globSync(["src/client/**/*.ts", "src/replica/replica.ts"], { cwd: root })

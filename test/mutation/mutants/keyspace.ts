@@ -130,8 +130,8 @@ export const keyspace: readonly Mutant[] = [
     patches: [
       {
         file: mvcc,
-        text: "      if (record.deleted && this.#tree.get(record.key) === record) this.#tree.delete(record.key);",
-        replacement: "      if (record.deleted) this.#tree.delete(record.key);",
+        text: "      if (record.deleted && this.#tree.get(record.key) === record) {",
+        replacement: "      if (record.deleted) {",
       },
     ],
   },

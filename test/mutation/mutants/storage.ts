@@ -79,11 +79,12 @@ export const storage: readonly Mutant[] = [
       {
         file: "src/server/replica/snapshot-taker.ts",
         text: "    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
-        replacement: "    this.#taken(meta, bytes);\n    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
+        replacement:
+          "    this.#taken(meta, bytes, image.compactRevision);\n    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
       },
       {
         file: "src/server/replica/snapshot-taker.ts",
-        text: "    );\n    this.#taken(meta, bytes);\n",
+        text: "    );\n    this.#taken(meta, bytes, image.compactRevision);\n",
         replacement: "    );\n",
       },
       {
