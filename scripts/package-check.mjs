@@ -139,11 +139,12 @@ test("the library loads only the documented modules after its import", async () 
 });
 
 test("only quorate/postgres loads the store on PostgreSQL", () => {
+  // The key of the store's lock depends on its schema. That of the transaction participant is a constant.
   const loadsStore = (specifier) => {
     const program = `require("node:module").registerHooks({
       load(url, context, next) {
         const loaded = next(url, context);
-        if (String(loaded.source).includes("pg_advisory_xact_lock")) console.log(url);
+        if (String(loaded.source).includes("pg_advisory_xact_lock($")) console.log(url);
         return loaded;
       },
     });

@@ -38,7 +38,7 @@ for (const [kind, expected] of Object.entries({
   failingStep: /^Step charge of pay has failed 4 times in the last hour$/,
 })) {
   scenario(`the overview reports ${kind} until it is repaired`, async ({ q, sleep, report }) => {
-    const repair = await incidents[kind](q);
+    const repair = await Reflect.get(incidents, kind)(q);
     await sleep(70_000);
     assert.match(await report(), expected);
     await repair();

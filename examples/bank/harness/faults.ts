@@ -37,8 +37,8 @@ export async function injectFaults(
         if (round > 0 && performance.now() >= end) return pauses;
         await sleep(randomInt(300));
         const leader = round % 2 === 0 ? await leaderOf(system, kind) : undefined;
-        const target =
-          processes.find(({ name }) => name === leader) ?? (processes[randomInt(processes.length)] as Supervised);
+        const target = processes.find(({ name }) => name === leader) ?? processes[randomInt(processes.length)];
+        if (target === undefined) throw new Error(`the bank has no ${kind}`);
         const role = kind === "member" ? "the cluster's leader" : "the auditor";
         say(`${action} ${target.name}${target.name === leader ? `, ${role}` : ""}`);
         await inject(target);

@@ -96,6 +96,7 @@ export class Partitions {
     mismatch(this.#description, `the count ${found}`, `${this.count}`);
 
   /**
+   * @internal Use `q.partitions()`.
    * @param client ends when the client begins to close
    * @throws QuorateError `INVALID_ARGUMENT`
    */
