@@ -24,8 +24,9 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
-    unpromised: "The test checks doc comments in the release's own checkout, which lacks the option that 0.8 adds.",
+    unpromised: "The tests check text in the release's own checkout, which lacks an option and a warning of 0.8.",
     tests: {
+      "80ea05e:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
       "80ea05e:test/arguments/default-comments.test.ts": [/^the doc comments of keepLeading\.retryOnOutage /],
     },
   },
