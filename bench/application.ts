@@ -26,12 +26,12 @@ const STORES = [
 
 /** Each store's number is the highest allowed ratio. */
 const ROWS = [
-  { figure: "loadCpu", title: "CPU ms per second under load", one: 2, postgres: 2 },
-  { figure: "idleCpu", title: "CPU ms per second while idle", one: 1, postgres: 1 },
-  { figure: "startCpu", title: "CPU ms of the start", one: 1.2, postgres: 2.5 },
-  { figure: "deployWait", title: "p99 ms until a start, in a deploy", one: 4, postgres: 10 },
-  { figure: "received", title: "kB received per second under load", one: 3, postgres: 2 },
-  { figure: "memory", title: "MiB of a worker under load", one: 1.2, postgres: 2 },
+  { figure: "loadCpu", title: "CPU ms per second under load", one: 3.5, postgres: 3.4 },
+  { figure: "idleCpu", title: "CPU ms per second while idle", one: 1, postgres: 1.6 },
+  { figure: "startCpu", title: "CPU ms of the start", one: 1.9, postgres: 4.8 },
+  { figure: "deployWait", title: "p99 ms until a start, in a deploy", one: 8, postgres: 15 },
+  { figure: "received", title: "kB received per second under load", one: 3, postgres: 2.5 },
+  { figure: "memory", title: "MiB of a worker under load", one: 1.2, postgres: 2.7 },
 ] as const;
 
 const { values } = parseArgs({

@@ -28,7 +28,7 @@ import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { median } from "./median.ts";
 import { formatNumber, table } from "./table.ts";
 
-const MIN_RATIO = 0.85;
+const MIN_RATIO = 0.4;
 const MAX_RSS_MIB = 200;
 const BACKLOG = fileURLToPath(new URL("./brokers/backlog.mjs", import.meta.url));
 

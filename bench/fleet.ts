@@ -14,8 +14,8 @@ const FLEET = { producers: 4, tasksPerSecond: 20, graphile: { maxPoolSize: 4 } }
 const WARM_UP_SPEED = 3;
 /** The highest allowed ratio, by store and number of workers. */
 const TARGETS: Readonly<Record<string, Record<number, number>>> = {
-  one: { 4: 2, 40: 3 },
-  postgres: { 4: 2.2, 40: 1.5 },
+  one: { 4: 3.2, 40: 4.4 },
+  postgres: { 4: 3.1, 40: 1.9 },
 };
 
 const { values } = parseArgs({

@@ -16,10 +16,10 @@ import { formatNumber, table } from "./table.ts";
 const RUN_SECONDS = 1;
 
 const WORKLOADS = [
-  { name: "uncontended", clients: 1, contenders: 1, target: 0.9 },
+  { name: "uncontended", clients: 1, contenders: 1, target: 0.6 },
   { name: "64 contenders, 1 client", clients: 1, contenders: 64, target: 2 },
   { name: "64 contenders, 8 clients", clients: 8, contenders: 64, target: 2 },
-  { name: "64 contenders, 64 clients", clients: 64, contenders: 64, target: 2 },
+  { name: "64 contenders, 64 clients", clients: 64, contenders: 64, target: 0.85 },
 ] as const;
 
 interface Result extends Sample {

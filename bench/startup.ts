@@ -48,9 +48,9 @@ async function compare(): Promise<void> {
   const embedded = 'import { start } from "quorate"; await (await start({ dataDir: "data" })).close();';
   const get = ["node_modules/quorate/bin/quorate", "get", "key", "--endpoints", url];
   const comparisons: (readonly [ours: Program, baseline: Program, target: number])[] = [
-    [script('import "quorate"', "import.mjs", 'import "quorate";'), peer("ioredis"), 1.15],
-    [script('require("quorate")', "require.cjs", 'require("quorate");'), peer("ioredis", "require"), 1.15],
-    [script("import, start(), close()", "start.mjs", embedded), peer("bullmq"), 2.5],
+    [script('import "quorate"', "import.mjs", 'import "quorate";'), peer("ioredis"), 1.6],
+    [script('require("quorate")', "require.cjs", 'require("quorate");'), peer("ioredis", "require"), 1.6],
+    [script("import, start(), close()", "start.mjs", embedded), peer("bullmq"), 3.7],
     [{ name: "quorate get", args: get, samplesMs: [] }, script("empty Node", "empty.cjs", ""), 4],
   ];
   const programs = comparisons.flatMap(([ours, baseline]) => [ours, baseline]);

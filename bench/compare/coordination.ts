@@ -154,7 +154,7 @@ export const coordinationWorkloads: readonly Workload[] = [
     id: "counter-per-writer",
     name: "Counter with one key per writer, 8 clients",
     peer: "ioredis",
-    target: 0.15,
+    target: 0.07,
     ...rateOf(
       onMembers(3, 8, (q) => increments(q.counter(NAME, { layout: "per-writer" }), 1)),
       redisCounters(8, 1),

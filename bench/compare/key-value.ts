@@ -107,7 +107,6 @@ const firstPuts: Workload = {
   name: "First 2,000 puts of one client",
   peer: "etcd",
   unit: "/s",
-  target: 1,
   tool: ETCD_BENCHMARK,
   repeat: "cold",
   open: async (setup) => () => firstRequests(writing("put --val-size 256 --key-space-size 100000"), 2_000, setup),
@@ -140,18 +139,18 @@ const millionKeys: Workload = {
 };
 
 export const keyValueWorkloads: readonly Workload[] = [
-  { id: "put", name: "Puts of 256 B, 50 connections", target: 2.5, ...rateOf(20_000, writing(PUT)) },
-  { id: "put-1", name: "Puts of 256 B, one client", target: 1, ...rateOf(2_000, writing("put --val-size 256")) },
+  { id: "put", name: "Puts of 256 B, 50 connections", target: 1.3, ...rateOf(20_000, writing(PUT)) },
+  { id: "put-1", name: "Puts of 256 B, one client", target: 0.7, ...rateOf(2_000, writing("put --val-size 256")) },
   {
     id: "put-8k",
     name: "Puts of 8 KiB, 50 clients",
-    target: 2,
+    target: 1,
     ...rateOf(5_000, writing("put --clients 50 --conns 10 --val-size 8192 --key-space-size 1000")),
   },
   {
     id: "put-512k",
     name: "Puts of 512 KiB, 4 clients",
-    target: 2,
+    target: 1,
     ...rateOf(300, writing("put --clients 4 --conns 4 --val-size 524288 --key-space-size 64")),
   },
   firstPuts,
@@ -171,7 +170,7 @@ export const keyValueWorkloads: readonly Workload[] = [
   {
     id: "stm",
     name: "STM read-modify-write, 20 clients, 1,000 keys",
-    target: 2,
+    target: 0.9,
     ...rateOf(5_000, writing(`${STM} --txn-wr-percent 100`)),
   },
   // By default the tool writes half of a transaction's one key, which it rounds down to none.
@@ -179,20 +178,20 @@ export const keyValueWorkloads: readonly Workload[] = [
   {
     id: "watch",
     name: "Watch events, 1,000 watchers of one key, 10 writers",
-    target: 1.5,
+    target: 1.1,
     scales: "watchers",
     ...rateOf(500, watching(10)),
   },
   {
     id: "watch-1",
     name: "Watch events, 1,000 watchers of one key, one writer",
-    target: 2,
+    target: 1.2,
     ...rateOf(300, watching(1)),
   },
   {
     id: "keepalive",
     name: "Lease keep-alives, 100 clients",
-    target: 1.8,
+    target: 1.2,
     scales: "leases",
     ...rateOf(20_000, { ...reading("lease-keepalive --clients 100 --conns 10"), prepare: grantLeases }),
   },

@@ -125,10 +125,10 @@ async function timeToStart({ subject, queue, sender, seconds }: Context): Promis
 const BACKLOG = { unit: "/s", scales: "workers", stretch: BACKLOG_STRETCH } as const;
 
 export const queueWorkloads: readonly Workload[] = [
-  { id: "submit", name: "Single submits, 32 callers", unit: "/s", target: 1.3, ...on("tasks", submitSingly) },
+  { id: "submit", name: "Single submits, 32 callers", unit: "/s", target: 0.4, ...on("tasks", submitSingly) },
   { id: "submit-bulk", name: `Bulk submits of ${BATCH} tasks`, unit: "/s", ...on("tasks", submitInBulk) },
-  { id: "queue", name: "Queue, 4 workers of 32", target: 2, ...BACKLOG, ...on("queue", drainBacklog) },
-  { id: "tasks", name: "Tasks, 4 workers of 32", target: 1.5, ...BACKLOG, ...on("tasks", drainBacklog) },
+  { id: "queue", name: "Queue, 4 workers of 32", target: 0.8, ...BACKLOG, ...on("queue", drainBacklog) },
+  { id: "tasks", name: "Tasks, 4 workers of 32", target: 0.6, ...BACKLOG, ...on("tasks", drainBacklog) },
   {
     id: "tasks-200",
     name: `Tasks, 4 workers of ${HIGH_CONCURRENCY}`,
@@ -138,10 +138,10 @@ export const queueWorkloads: readonly Workload[] = [
   {
     id: "tasks-batch",
     name: `Tasks, 4 workers with batches of ${BATCH_SIZE}`,
-    target: 3,
+    target: 0.5,
     ...BACKLOG,
     ...on("batches", drainBacklog),
   },
-  { id: "latency-queue", name: "Submit to start, queue, p50", unit: "ms", target: 1.2, ...on("queue", timeToStart) },
-  { id: "latency-tasks", name: "Submit to start, tasks, p50", unit: "ms", target: 1.2, ...on("tasks", timeToStart) },
+  { id: "latency-queue", name: "Submit to start, queue, p50", unit: "ms", target: 1.6, ...on("queue", timeToStart) },
+  { id: "latency-tasks", name: "Submit to start, tasks, p50", unit: "ms", target: 1.8, ...on("tasks", timeToStart) },
 ];

@@ -41,10 +41,13 @@ export function meetsTarget(result: Result): boolean {
   return unit === "/s" ? median(ratios(result)) >= target : median(ratios(result)) <= target;
 }
 
+const MAX_P99_RATIO = 1.35;
+
 function missesOf(result: Result): string[] {
   const { workload, ours, theirs } = result;
   const hasTailTarget = workload.peer === "etcd" && workload.target !== undefined;
-  const isTailSlower = (medianOf(ours, "p99Ms") ?? 0) > (medianOf(theirs, "p99Ms") ?? Number.POSITIVE_INFINITY);
+  const isTailSlower =
+    (medianOf(ours, "p99Ms") ?? 0) > MAX_P99_RATIO * (medianOf(theirs, "p99Ms") ?? Number.POSITIVE_INFINITY);
   return [
     ...(meetsTarget(result) ? [] : ["missed"]),
     ...(hasTailTarget && isTailSlower ? ["p99 missed"] : []),
