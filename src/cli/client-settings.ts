@@ -2,7 +2,6 @@
  * The options that all client subcommands share. An option may appear before or after the subcommand. If it is absent,
  * its `QUORATE_*` environment variable applies, and then its default.
  */
-import { createSecureContext } from "node:tls";
 import { type Command, Option } from "commander";
 import { backendOfUrl } from "../client/connection/backend-schemes.ts";
 import type { ConnectStoreOptions } from "../client/connection/connect-store.ts";
@@ -11,12 +10,12 @@ import type { UserCredentials } from "../client/connection/remote/options.ts";
 import type { QuorateError } from "../errors.ts";
 import { DEFAULTS, type DefaultsVersion } from "../shared/arguments/defaults.ts";
 import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
-import { readPemFile } from "../shared/node/pem-file.ts";
 import { BACKENDS, type BackendEntry, FEATURES } from "./backends/table.ts";
 import { type Endpoint, parseEndpoints } from "./client/endpoints.ts";
-import { oneLine, usageError } from "./failure.ts";
+import { usageError } from "./failure.ts";
 import { type PostgresTarget, postgresTarget, rejectClusterCommand } from "./postgres/target.ts";
 import { type Terminal, warn } from "./terminal.ts";
+import { readTlsFile, renewingTls } from "./tls-files.ts";
 
 export const OUTPUT_FORMATS = ["plain", "json", "table"] as const;
 export type OutputFormat = (typeof OUTPUT_FORMATS)[number];
@@ -375,7 +374,12 @@ export function givenValue(command: Command, terminal: Terminal, key: ClientOpti
     : { text: fromEnvironment, source: option.variable };
 }
 
+/** A command may ask for its settings repeatedly, but a pipe can be read only once. */
+const tlsByCommand = new WeakMap<Command, TlsOptions>();
+
 export function tlsOf(command: Command, terminal: Terminal): TlsOptions | null {
+  const known = tlsByCommand.get(command);
+  if (known !== undefined) return known;
   const [ca, cert, key] = (["cacert", "cert", "key"] as const).map((name) => givenValue(command, terminal, name));
   const insecureSkipVerify = isSwitchEnabled(command, terminal, "insecureSkipTlsVerify");
   if ((cert === null) !== (key === null)) {
@@ -386,33 +390,10 @@ export function tlsOf(command: Command, terminal: Terminal): TlsOptions | null {
     throw usageError(`${ca.source} and --insecure-skip-tls-verify are mutually exclusive: use only one`);
   }
   if (!(ca || cert || insecureSkipVerify)) return null;
-  const pems = {
-    ...(ca ? { ca: pemFile(ca) } : {}),
-    ...(cert ? { cert: pemFile(cert) } : {}),
-    ...(key ? { key: pemFile(key) } : {}),
-  };
-  try {
-    createSecureContext(pems);
-  } catch (error) {
-    const files = [ca, cert, key].flatMap((file) => (file ? [`${file.source} ${JSON.stringify(file.text)}`] : []));
-    throw usageError(`${files.join(", ")} cannot be used: ${oneLine(error)}`);
-  }
-  return { ...pems, ...(insecureSkipVerify ? { insecureSkipVerify } : {}) };
-}
-
-function pemFile({ text, source }: SourcedText): Buffer {
-  let pem: string | null;
-  try {
-    pem = readPemFile(text);
-  } catch (error) {
-    throw usageError(`${source}: ${oneLine(error)}`);
-  }
-  if (pem === null) {
-    throw usageError(
-      `${source} ${JSON.stringify(text)} is not a PEM file: convert it, for example with openssl x509 -inform der`,
-    );
-  }
-  return Buffer.from(pem);
+  const files = [ca, cert, key].map((file) => (file ? readTlsFile(file.source, file.text) : undefined));
+  const tls = { ...renewingTls(files), ...(insecureSkipVerify ? { insecureSkipVerify } : {}) };
+  tlsByCommand.set(command, tls);
+  return tls;
 }
 
 export function userOf(command: Command, terminal: Terminal): UserCredentials | null {

@@ -50,7 +50,7 @@ export async function readMessageLines(terminal: Terminal): Promise<readonly (st
   const bytes = await bufferLines(terminal);
   // A byte order mark or a NUL byte at the start indicates Unicode text, in which invalid bytes mean corruption.
   const isUnicode = /^(?:\xef\xbb\xbf|\xff\xfe|\xfe\xff|[^]?\0)/.test(bytes.toString("latin1", 0, 3));
-  if (isUnicode || isUtf8(bytes)) return await decodeLines(bytes);
+  if (isUnicode || isUtf8(bytes)) return warnIfArray(terminal, await decodeLines(bytes));
   const lines = bytes.toString("latin1").replace(/\n$/, "").split("\n");
   const tooLong = lines.findIndex(({ length }) => length > MESSAGE_LIMIT.maxBytes);
   if (tooLong !== -1) throw inputTooLarge(`${STDIN}, line ${tooLong + 1}`, MESSAGE_LIMIT);
@@ -61,6 +61,25 @@ export async function readMessageLines(terminal: Terminal): Promise<readonly (st
 /** Reads all lines before returning any, so that nothing is sent if the input is invalid. */
 export async function readTextLines(terminal: Terminal): Promise<readonly string[]> {
   return await decodeLines(await bufferLines(terminal));
+}
+
+/** Returns the input of `--lines`, and warns if all of it is one JSON array. On one line, that is a valid item. */
+export function warnIfArray(terminal: Terminal, lines: readonly string[]): readonly string[] {
+  if (isJsonArray(lines))
+    warn(terminal, `${STDIN} is one JSON array, but --lines takes one item per line: split it with jq -c '.[]'`);
+  return lines;
+}
+
+function isJsonArray(lines: readonly string[]): boolean {
+  const first = lines.find((line) => line.trim() !== "")?.trim() ?? "";
+  if (!first.startsWith("[") || lines.at(-1)?.trimEnd().endsWith("]") !== true) return false;
+  // Parsing a large input only for a warning would take too much memory.
+  if (lines.reduce((size, line) => size + line.length, 0) > MIB) return first === "[" || lines.length === 1;
+  try {
+    return Array.isArray(JSON.parse(lines.join("\n")));
+  } catch {
+    return false;
+  }
 }
 
 async function decodeLines(bytes: Buffer): Promise<readonly string[]> {

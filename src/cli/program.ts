@@ -2,6 +2,7 @@
 import { Command, CommanderError } from "commander";
 import { redactUrl } from "../client/drivers/url.ts";
 import { QUORATE_VERSION } from "../server/member/version.ts";
+import { hideValues } from "../shared/arguments/secret-text.ts";
 import { checkArgumentEncoding, warnOnReplacedOptions } from "./argument-checks.ts";
 import { noteRejectedFlags } from "./backup/rejected-flags.ts";
 import { addClientOptions } from "./client-settings.ts";
@@ -85,7 +86,7 @@ async function handleCommanderError(
   if (error.code === "commander.help") return ExitCode.usage;
   const path = findSubcommandPath(args, program);
   const help = ["quorate", ...path.map((command) => command.name()), "--help"].join(" ");
-  const message = error.message
+  const message = hideValues(error.message, args)
     .replace(/^error: /, "")
     .replace(/\s*\n\s*/g, " ")
     .replace(/[a-z][a-z0-9+]{0,30}:\/\/\S*[^\s']/gi, (url) => redactUrl(url));

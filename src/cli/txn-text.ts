@@ -14,6 +14,7 @@
  */
 import { Command, CommanderError } from "commander";
 import { isError } from "../errors.ts";
+import { hideValues } from "../shared/arguments/secret-text.ts";
 import type { ByteString, Compare, RequestOp, TxnRequest } from "../shared/wire/kv.ts";
 import { CompareResult, CompareTarget } from "../shared/wire/kv.ts";
 import { usageError } from "./failure.ts";
@@ -65,7 +66,7 @@ export function parseTxn(text: string, hex = false): ParsedTxn {
         position++;
         break;
       }
-      parsed.push(withLineNumber(position + 1, () => parse(line)));
+      parsed.push(withLineNumber(position + 1, lines[position] ?? "", () => parse(line)));
     }
     return parsed;
   };
@@ -86,10 +87,11 @@ export function parseTxn(text: string, hex = false): ParsedTxn {
   };
 }
 
-function withLineNumber<T>(line: number, parse: () => T): T {
+function withLineNumber<T>(line: number, text: string, parse: () => T): T {
   try {
     return parse();
   } catch (error) {
+    if (text.includes("\r")) throw usageError(`line ${line} has CR line endings; convert them to LF or CRLF`);
     if (isError(error)) throw usageError(`line ${line}: ${error.message}`);
     throw error;
   }
@@ -189,7 +191,9 @@ export function operationParser(hex: boolean): (line: string) => ParsedOperation
       root.parse(splitWords(line), { from: "user" });
     } catch (error) {
       if (!(error instanceof CommanderError)) throw error;
-      throw usageError(`${JSON.stringify(line)}: ${error.message.replace(/^error: /, "").replace(/\n/g, " ")}`);
+      const message = hideValues(error.message, splitWords(line));
+      const shown = message === error.message ? `${JSON.stringify(line)}: ` : "";
+      throw usageError(shown + message.replace(/^error: /, "").replace(/\n/g, " "));
     }
     if (parsed === null) throw usageError(`${JSON.stringify(line)} is not an operation: use get, put or del`);
     return parsed;

@@ -1,6 +1,7 @@
 /** Maps the CLI's client options to a backend's options, and rejects unsupported ones with an error that names them. */
 import type { Command } from "commander";
 import { QuorateError } from "../../errors.ts";
+import { loginHint } from "../../shared/arguments/secret-text.ts";
 import { backendOf, givenValue, isSwitchEnabled, timeoutOf, tlsOf, userOf, valueOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
@@ -33,7 +34,7 @@ export function backendSettingsOf(
 }
 
 /** Rethrows an error from `connect`, with the library's option names and remedies replaced by the CLI's. */
-export function rethrowWithFlags(error: unknown): never {
+export function rethrowWithFlags(error: unknown, password = ""): never {
   if (error instanceof QuorateError) {
     error.message = error.message
       .replace(/^connect: /, "")
@@ -46,6 +47,7 @@ export function rethrowWithFlags(error: unknown): never {
       .replace(/\btls\.(ca|cert|key)\b/g, (_, name) => (name === "ca" ? "--cacert" : `--${name}`))
       .replace("connectTimeoutMs", "--dial-timeout")
       .replace("tls is set", "--cacert, --cert or --insecure-skip-tls-verify is set");
+    if (error.code === "AUTH_FAILED") error.message += loginHint(password);
   }
   throw error;
 }

@@ -38,13 +38,14 @@ export function withFeature<F extends Feature>(feature: F): Connector<ClientWith
     searchPeersIn(process.cwd());
     let q: ClientWith<F> | undefined;
     try {
+      const settings = backendSettingsOf(command, terminal, backend);
       q = (await backend
         .connect(backend.url, {
-          ...backendSettingsOf(command, terminal, backend),
+          ...settings,
           ...(ttlMs === undefined ? {} : { sessionTtlMs: ttlMs }),
           ...(options.signal === undefined ? {} : { signal: options.signal }),
         })
-        .catch(rethrowWithFlags)) as ClientWith<F>;
+        .catch((error: unknown) => rethrowWithFlags(error, settings.user?.password))) as ClientWith<F>;
       return await run({ ...surroundings, q, call });
     } catch (error) {
       throw asUsageError(error);

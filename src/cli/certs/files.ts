@@ -2,6 +2,7 @@
 import { createPrivateKey, X509Certificate } from "node:crypto";
 import { existsSync } from "node:fs";
 import type { KeyPair } from "../../shared/node/certificates.ts";
+import { lineEndingHint } from "../../shared/node/pem-checks.ts";
 import { readPemFile } from "../../shared/node/pem-file.ts";
 import { usageError } from "../failure.ts";
 import { replaceFile } from "../replace-file.ts";
@@ -39,7 +40,7 @@ function parseFile<T>(file: string, expected: string, parse: (text: string) => T
   try {
     return parse(text ?? "");
   } catch {
-    throw unusable(`${file} is not ${expected}`);
+    throw unusable(`${file} is not ${expected}${lineEndingHint("it", text ?? "")}`);
   }
 }
 

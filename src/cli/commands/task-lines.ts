@@ -6,7 +6,7 @@ import { withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";
-import { readTextLines, STDIN } from "../input.ts";
+import { readTextLines, STDIN, warnIfArray } from "../input.ts";
 import { parseExactJson } from "../json-input.ts";
 import { type Terminal, warn } from "../terminal.ts";
 import { escapeText, jsonText, tabSeparated } from "./work-arguments.ts";
@@ -27,7 +27,8 @@ export async function submitLines(
     if (!hasWarned) warn(terminal, message);
     hasWarned = true;
   };
-  const submissions = (await readTextLines(terminal)).flatMap((line, at): TaskSubmission<Json>[] => {
+  const lines = warnIfArray(terminal, await readTextLines(terminal));
+  const submissions = lines.flatMap((line, at): TaskSubmission<Json>[] => {
     if (line.trim() === "") return [];
     const where = `line ${at + 1} of ${STDIN}`;
     const input = parseExactJson(line, where, warnFirst);

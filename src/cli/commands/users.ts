@@ -6,6 +6,7 @@ import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { prefixEnd } from "../../client/kv/requests.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
+import { passwordWhitespace } from "../../shared/arguments/secret-text.ts";
 import type * as authMethods from "../../shared/wire/auth-methods.ts";
 import { byteString, byteStringOfText, bytesOf } from "../../shared/wire/byte-string.ts";
 import { type Permission, Permission_Type as Type } from "../../shared/wire/gen/authpb/auth_pb.ts";
@@ -297,6 +298,8 @@ async function readCredentials(
   const password = await readPassword(terminal, `Password of ${userArg}: `);
   if (password === "")
     throw usageError(`${userArg} has no password: use name:password, or pass the password on standard input`);
+  const whitespace = passwordWhitespace(password);
+  if (whitespace !== null) warn(terminal, `${whitespace}: log in with it, or set another with quorate user passwd`);
   return { name: userArg, password };
 }
 

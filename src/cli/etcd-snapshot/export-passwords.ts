@@ -25,7 +25,9 @@ export function readPasswords(path: string): PasswordsByUser {
     if (!(error instanceof SyntaxError)) throw usageError(`--passwords: ${oneLine(error)}`);
     // The rest of the message can quote the file.
     const [place = ""] = / \(line \d+ column \d+\)$/.exec(error.message) ?? [];
-    throw usageError(`--passwords: ${path} is not valid JSON${place}: it must contain ${EXAMPLE}`);
+    throw usageError(
+      `--passwords: ${path} is not valid JSON${place}: it must contain ${EXAMPLE}, with no comments or trailing commas`,
+    );
   }
   if (typeof parsed !== "object" || parsed === null || Array.isArray(parsed))
     throw usageError(`--passwords: ${path} must contain ${EXAMPLE}`);

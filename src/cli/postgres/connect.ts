@@ -37,12 +37,13 @@ export function chosenSchema(url: string, flag: string | undefined): Schema {
 function withFlags<T>({ url, options }: PostgresTarget, open: () => Promise<T>): Promise<T> {
   chosenSchema(url, options.schema);
   searchPeersIn(process.cwd());
-  return open().catch(rethrow);
+  const password = new URLSearchParams(url.slice(url.indexOf("?") + 1)).getAll("password").at(-1);
+  return open().catch((error: unknown) => rethrow(error, password));
 }
 
-function rethrow(error: unknown): never {
+function rethrow(error: unknown, password?: string): never {
   try {
-    return rethrowWithFlags(error);
+    return rethrowWithFlags(error, password);
   } catch (reworded) {
     throw hasCode(reworded, "INVALID_ARGUMENT") ? usageError(oneLine(reworded)) : reworded;
   }

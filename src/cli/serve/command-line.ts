@@ -1,4 +1,6 @@
 /** Parses the command line of `serve`, in the syntax of Go's `flag` package. */
+
+import { HIDDEN_KEY, hasKeyText, hideValues } from "../../shared/arguments/secret-text.ts";
 import { CONFIG_FILE_FLAG, flagNamed, settingName } from "./flags.ts";
 import { goBoolean } from "./go-values.ts";
 
@@ -29,7 +31,9 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
     const [, name, inline] = /^--?([^-=][^=]*)(?:=(.*))?$/s.exec(word) ?? [];
     if (name === undefined) {
       operands.push(word);
-      problems.push(`unexpected argument ${JSON.stringify(word)}: use --flag value (see quorate serve --help)`);
+      // A shell splits an unquoted key into words that cannot be recognized one by one.
+      const shown = words.some(hasKeyText) ? HIDDEN_KEY : JSON.stringify(hideValues(word, [word]));
+      problems.push(`unexpected argument ${shown}: use --flag value (see quorate serve --help)`);
     } else if (SWITCHES.includes(name)) {
       if (goBoolean(inline ?? "") !== false) switches.add(name);
     } else {

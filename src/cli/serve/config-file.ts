@@ -53,6 +53,8 @@ export interface FileEntry {
   readonly value: string;
   /** The 1-based line number. */
   readonly line: number;
+  /** If it is set, the entry is a warning about the line, not a setting. */
+  readonly warning?: string;
 }
 
 /**
@@ -83,6 +85,9 @@ export function parseConfigFile(
   // YAML allows CR alone as a line break, but the parser does not: a comment would swallow the rest of the file.
   const document = parse(path, text.replace(/\r(?!\n)/g, "\n"), lines);
   const problem = document.errors.find(({ code }) => code !== "MULTIPLE_DOCS") ?? document.warnings[0];
+  const comment = findJsonComment(text);
+  if (comment !== null && (problem !== undefined || !isMap(document.contents)))
+    throw usageError(`${path}:${comment.line}: ${comment.warning}`);
   if (problem !== undefined) {
     const line = lineOf(problem.pos[0]);
     throw usageError(`${path}:${line}: ${explain(problem.message, text.split(/\r\n?|\n/)[line - 1] ?? "")}`);
@@ -129,7 +134,24 @@ export function parseConfigFile(
     });
     return [...merged, ...entries];
   };
-  return [...entriesOf(contents, ""), ...rest];
+  return [...(comment === null ? [] : [comment]), ...entriesOf(contents, ""), ...rest];
+}
+
+/** Finds the first JavaScript comment in JSON. YAML either rejects it, or reads it as part of a name or value. */
+function findJsonComment(text: string): Required<FileEntry> | null {
+  if (!/^\s*(?:\{|\/[/*])/.test(text)) return null;
+  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
+    const unquoted = line.replace(/"(?:[^"\\]|\\.)*"?|'[^']*'?|#.*|:\/\/\S*/g, "");
+    const [marker] = /\/[/*]/.exec(unquoted) ?? [];
+    if (marker !== undefined)
+      return {
+        name: "",
+        value: "",
+        line: at + 1,
+        warning: `${marker} does not start a comment in JSON or YAML: use #`,
+      };
+  }
+  return null;
 }
 
 /** Returns the message for a YAML error in `line`. Uses a clearer one where the parser's message hides the cause. */

@@ -9,6 +9,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { DEFAULT_ENGINE, type InitialMember, newCluster } from "../../server/member/bootstrap.ts";
 import { readTextFile } from "../../shared/node/text-reader.ts";
 import { oneLine, usageError } from "../failure.ts";
+import { renewingTls } from "../tls-files.ts";
 import { parseInitialCluster } from "./config-cluster.ts";
 import type { Notify } from "./report.ts";
 import type { SettingReader } from "./setting-reader.ts";
@@ -72,11 +73,15 @@ async function register(kv: Kv, token: string, self: InitialMember, notify: Noti
 }
 
 function connectOptions(read: SettingReader): ConnectOptions {
-  const files = Object.entries({ ca: "discovery-cacert", cert: "discovery-cert", key: "discovery-key" })
-    .filter(([, flag]) => read.has(flag))
-    .map(([option, flag]) => [option, Buffer.from(readTextFile(read.text(flag), { maxBytes: 1024 ** 2 }))] as const);
+  const flags = ["discovery-cacert", "discovery-cert", "discovery-key"];
+  const files = flags.map((flag) => {
+    const { text: path, source } = read.setting(flag);
+    const pem = read.has(flag) ? readTextFile(path, { maxBytes: 1024 ** 2 }) : "";
+    return pem === "" ? undefined : { source, path, pem };
+  });
   const insecureSkipVerify = read.boolean("discovery-insecure-skip-tls-verify");
-  const usesTls = files.length > 0 || insecureSkipVerify || !read.boolean("discovery-insecure-transport");
+  const usesTls =
+    flags.some((flag) => read.has(flag)) || insecureSkipVerify || !read.boolean("discovery-insecure-transport");
   const login = read.text("discovery-user");
   const [name = "", password = ""] = read.has("discovery-password")
     ? [login, read.text("discovery-password")]
@@ -86,7 +91,7 @@ function connectOptions(read: SettingReader): ConnectOptions {
     timeoutMs: read.duration("discovery-request-timeout"),
     keepaliveTimeMs: read.duration("discovery-keepalive-time"),
     keepaliveTimeoutMs: read.duration("discovery-keepalive-timeout"),
-    ...(usesTls ? { tls: { ...Object.fromEntries(files), insecureSkipVerify } } : {}),
+    ...(usesTls ? { tls: { ...renewingTls(files), insecureSkipVerify } } : {}),
     ...(name === "" ? {} : { user: { name, password } }),
   };
 }

@@ -1,4 +1,6 @@
 /** Collects the settings of `serve`. Flags override environment variables, which override the config file. */
+
+import { hasKeyText } from "../../shared/arguments/secret-text.ts";
 import { clientVariables } from "../client-settings.ts";
 import type { FileEntry } from "./config-file.ts";
 import { CONFIG_FILE_FLAG, flags, settingName, variableOf } from "./flags.ts";
@@ -41,10 +43,12 @@ export function collectSettings(sources: SettingSources, report: Report = failFa
     if (written === CONFIG_FILE_FLAG) continue;
     const name = settingName(written);
     if (name !== undefined) setLast(given, name, { text, source: `--${written}`, forEtcd }, report);
-    else
-      report.problem(
-        `--${written}${text === "" ? "" : ` ${JSON.stringify(text)}`} is unknown: ${suggestName(written)}`,
-      );
+    else {
+      // The value is shown only if the flag resembles one that takes no secret.
+      const meant = closestName(written);
+      const isShown = text !== "" && meant !== undefined && !/^discovery|token|key/.test(meant) && !hasKeyText(text);
+      report.problem(`--${written}${isShown ? ` ${JSON.stringify(text)}` : ""} is unknown: ${suggestName(written)}`);
+    }
   }
   for (const [variable, text] of Object.entries(sources.env)) {
     if (!variable.startsWith("QUORATE_") || text === undefined || text === "" || isForeign(variable)) continue;
@@ -67,10 +71,11 @@ export function fileSettings(
   report: Report,
 ): Settings {
   const settings = new Map<string, Setting>();
-  for (const { name: key, value, line } of entries) {
+  for (const { name: key, value, line, warning } of entries) {
     const source = `${prefix}${line}: ${key}`;
     const name = settingName(key);
-    if (name === undefined) report.notify("warn", `${source} is unknown and ignored: ${suggestName(key)}`);
+    if (warning !== undefined) report.notify("warn", `${prefix}${line}: ${warning}`);
+    else if (name === undefined) report.notify("warn", `${source} is unknown and ignored: ${suggestName(key)}`);
     else setLast(settings, name, { text: value, source, inFile: true, forEtcd }, report);
   }
   return settings;
@@ -115,12 +120,17 @@ export function isServiceLink(variable: string): boolean {
  * `--help`.
  */
 function suggestName(name: string): string {
+  const meant = closestName(name);
+  return meant === undefined ? "see quorate serve --help for all settings" : `did you mean ${meant}?`;
+}
+
+function closestName(name: string): string | undefined {
   const known = flags.map((flag) => flag.name).filter((candidate) => name.length <= 2 * candidate.length);
   const best = known
     .map((candidate) => ({ candidate, distance: editDistance(name, candidate) }))
     .sort((a, b) => a.distance - b.distance)[0];
   const close = best !== undefined && best.distance <= Math.max(2, name.length / 4);
-  return close ? `did you mean ${best.candidate}?` : "see quorate serve --help for all settings";
+  return close ? best.candidate : undefined;
 }
 
 function editDistance(a: string, b: string): number {

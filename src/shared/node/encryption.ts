@@ -10,6 +10,7 @@
  */
 import crypto from "node:crypto";
 import { unwatchFile, watchFile } from "node:fs";
+import { stat } from "node:fs/promises";
 import { isIP, type Server, type ServerOpts, type Socket } from "node:net";
 import {
   connect,
@@ -21,11 +22,13 @@ import {
 } from "node:tls";
 import type { Address, Logger } from "../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
+import { hideKeyText } from "../arguments/secret-text.ts";
 import { socketHostName } from "../wire/urls.ts";
 import { checkedSocketPath, remoteIpOf } from "./bind.ts";
 import { findPath } from "./certificate-path.ts";
 import { type CertificatePolicy, policyProblem, presentedBy } from "./certificate-policy.ts";
 import { nodeClock } from "./clock.ts";
+import { checkComplete, checkKeyType, lineEndingHint } from "./pem-checks.ts";
 import { loadPemFile, readPemFile } from "./pem-file.ts";
 import { runtime } from "./runtime.ts";
 import { SerialQueue } from "./serial-queue.ts";
@@ -89,13 +92,19 @@ export class Encryption implements Disposable {
   readonly #connections: VerifiedConnections;
   readonly #reloads = new SerialQueue();
   #credentials: Credentials;
+  /** The contents of the files in use, by path. */
+  #texts = new Map<string, string>();
 
   /** @throws QuorateError `CONFIG` naming the file that cannot be used */
   constructor(files: CertificateFiles, options: EncryptionOptions) {
     this.#files = files;
     this.#options = options;
     this.#warnRejected = throttledWarning(options.logger);
-    this.#credentials = loadCredentials(files, options, readPem);
+    this.#credentials = loadCredentials(files, options, (path) => {
+      const text = this.#texts.get(path) ?? readPem(path);
+      this.#texts.set(path, text);
+      return text;
+    });
     const warnClosed = throttledWarning(options.logger);
     this.#connections = new VerifiedConnections({
       trust: () => this.#credentials.trust,
@@ -227,10 +236,13 @@ export class Encryption implements Disposable {
   async #loadAgain(): Promise<void> {
     const { logger, side } = this.#options;
     try {
-      const texts = new Map<string, string | null>();
-      for (const path of pathsOf(this.#files))
-        texts.set(path, await loadPemFile(path).catch((error: unknown) => unreadable(path, error)));
-      this.#credentials = loadCredentials(this.#files, this.#options, (path) => texts.get(path) ?? notPem(path));
+      const texts = new Map<string, string>();
+      for (const path of pathsOf(this.#files)) texts.set(path, await readAgain(path, this.#texts.get(path)));
+      const credentials = loadCredentials(this.#files, this.#options, (path) => texts.get(path) ?? notPem(path));
+      const { certFile = "", keyFile = "", clientCertFile = "", clientKeyFile = "" } = this.#files;
+      checkKeyType(texts.get(certFile), texts.get(keyFile));
+      checkKeyType(texts.get(clientCertFile), texts.get(clientKeyFile));
+      [this.#credentials, this.#texts] = [credentials, texts];
       for (const server of this.#servers) {
         server.setSecureContext(this.#credentials.incoming);
         this.#credentials.trust.applyTo(server);
@@ -321,8 +333,9 @@ function loadCredentials(
       outgoing: clientPair === null ? own : createSecureContext({ ...incoming, ...clientPair }),
     };
   } catch (error) {
+    const hints = pathsOf({ ...files, trustedCaFile: undefined }).map((path) => lineEndingHint(path, read(path)));
     throw configError(
-      `${pathsOf(files).join(", ")} cannot be used together`,
+      `${pathsOf(files).join(", ")} cannot be used together${hints.join("")}`,
       error,
       "provide a certificate, its matching key and the CA certificates in PEM format",
     );
@@ -348,8 +361,17 @@ function readPem(path: string): string {
   return text ?? notPem(path);
 }
 
+async function readAgain(path: string, previous: string | undefined): Promise<string> {
+  const fail = (error: unknown): never => unreadable(path, error);
+  // Opening a pipe for a second time would block.
+  if (previous !== undefined && (await stat(path).catch(fail)).isFIFO()) return previous;
+  const text = (await loadPemFile(path).catch(fail)) ?? notPem(path);
+  if (text !== previous) checkComplete(path, text);
+  return text;
+}
+
 function unreadable(path: string, error: unknown): never {
-  throw configError(`${path} cannot be read`, error, "provide a PEM file that this user can read");
+  throw configError(`${hideKeyText(path)} cannot be read`, error, "provide a PEM file that this user can read");
 }
 
 function notPem(path: string): never {

@@ -1,11 +1,11 @@
 import { isUtf8 } from "node:buffer";
 import { createReadStream } from "node:fs";
-import { decodeText, readBytes, readFileBytes } from "./text-reader.ts";
+import { decodeText, inputError, readBytes, readFileBytes } from "./text-reader.ts";
 
 /** The size limit of a PEM file, which is several times the size of a system's CA bundle. */
 const LIMIT = { maxBytes: 4 * 1024 * 1024, remedy: "check that it is a certificate or key file" };
 
-/** Returns the text of a PEM file, or null if it has no PEM block (a DER file, for example). */
+/** Returns the text of a PEM file, or null if it has no PEM block (a DER file, for example). Throws if it is empty. */
 export function readPemFile(path: string): string | null {
   return pemText(readFileBytes(path, LIMIT), path);
 }
@@ -16,6 +16,7 @@ export async function loadPemFile(path: string): Promise<string | null> {
 }
 
 function pemText(bytes: Buffer, path: string): string | null {
+  if (bytes.toString().trim() === "") throw inputError(`${path} is empty; write the certificate or key to it`);
   const marker = "-----BEGIN ";
   const isAscii = bytes.includes(marker);
   if (!isAscii && !bytes.includes(Buffer.from(marker, "utf16le"))) return null;

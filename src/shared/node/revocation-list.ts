@@ -5,6 +5,7 @@
  */
 import { createReadStream } from "node:fs";
 import { stat } from "node:fs/promises";
+import { hasKeyText, hideKeyText } from "../arguments/secret-text.ts";
 import { nodeClock } from "./clock.ts";
 import { children, elements, INTEGER, MalformedDer, SEQUENCE } from "./der.ts";
 import { readBytes } from "./text-reader.ts";
@@ -68,7 +69,7 @@ export class RevocationList {
   }
 
   #describe(why: string): string {
-    return `cannot load the CRL ${this.#path}: ${why}; all certificates are rejected until it is replaced`;
+    return `cannot load the CRL ${hideKeyText(this.#path)}: ${hasKeyText(why) ? "give the path of a file" : why}; all certificates are rejected until it is replaced`;
   }
 
   async #load(): Promise<void> {

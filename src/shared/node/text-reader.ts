@@ -3,11 +3,12 @@
  *
  * Input is UTF-8, or UTF-16 with a byte order mark (BOM). The BOM and trailing blank lines are removed, and CRLF becomes
  * LF. Input that is too large or cannot be decoded throws a `USAGE` error; no character is ever replaced with U+FFFD.
- * Errors of the file system (`ENOENT`, …) pass through unchanged.
+ * Errors of the file system (`ENOENT`, …) pass through unchanged, unless they would quote a key.
  */
 import { isUtf8 } from "node:buffer";
 import { closeSync, fstatSync, openSync, readSync } from "node:fs";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { hasKeyText } from "../arguments/secret-text.ts";
 import { formatByteSize } from "../wire/byte-size.ts";
 
 /** A readable stream. Strings count as UTF-8. */
@@ -38,7 +39,7 @@ export function readTextFile(path: string, options: SizeLimit & TextLayout): str
 
 /** Reads a file without decoding it. */
 export function readFileBytes(path: string, options: SizeLimit): Buffer {
-  const descriptor = openSync(path, "r");
+  const descriptor = openFile(path);
   try {
     const stats = fstatSync(descriptor);
     if (stats.isDirectory()) throw inputError(`${path} is a directory; name a file`);
@@ -54,6 +55,18 @@ export function readFileBytes(path: string, options: SizeLimit): Buffer {
     return Buffer.concat(chunks);
   } finally {
     closeSync(descriptor);
+  }
+}
+
+function openFile(path: string): number {
+  try {
+    return openSync(path, "r");
+  } catch (error) {
+    if (!hasKeyText(path)) throw error;
+    const { code } = error as NodeJS.ErrnoException;
+    throw inputError(
+      `${code}: key or certificate text was given instead of a path; save it to a file and give its path`,
+    );
   }
 }
 
@@ -265,6 +278,6 @@ function bytesOf(chunk: Uint8Array | string): Uint8Array {
   return typeof chunk === "string" ? Buffer.from(chunk) : chunk;
 }
 
-function inputError(message: string): QuorateError {
+export function inputError(message: string): QuorateError {
   return new QuorateError("USAGE", GrpcStatus.invalidArgument, message);
 }

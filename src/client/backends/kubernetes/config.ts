@@ -9,6 +9,7 @@ import { basename, delimiter, dirname, join, resolve } from "node:path";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { describe } from "../../../shared/arguments/describe.ts";
+import { hideKeyText } from "../../../shared/arguments/secret-text.ts";
 import type { ClientLibrary, Cluster, KubeConfig, User } from "./library.ts";
 import type { KubernetesOptions } from "./options.ts";
 
@@ -61,7 +62,7 @@ export function loadConfig(library: ClientLibrary, options: KubernetesOptions): 
   const paths = named.length > 0 ? named : [join(homedir(), ".kube", "config")];
   const files = paths.filter((path) => existsSync(path)).map((path) => parse(library, resolve(path)));
   if (files.length > 0) return select(files, context);
-  const absent = `there is no kubeconfig at ${paths.join(" or ")}`;
+  const absent = `there is no kubeconfig at ${hideKeyText(paths.join(" or "))}`;
   const remedy = "set KUBECONFIG or the kubeconfig option to an existing file";
   if (named.length > 0 || context !== undefined) throw badConfig(`${absent}: ${remedy}`);
   if (process.env["KUBERNETES_SERVICE_HOST"]) return inCluster(SERVICE_ACCOUNT_DIR);

@@ -1,6 +1,7 @@
 /** Loads the headers and TLS settings for a request. Files are read each time, because the kubelet rotates them. */
 import { readFileSync } from "node:fs";
 import type { AgentOptions, RequestOptions } from "node:https";
+import { hasKeyText } from "../../../shared/arguments/secret-text.ts";
 import { Trust } from "../../../shared/node/trust.ts";
 import { authFailed } from "../../drivers/errors.ts";
 import type { ClusterConfig } from "./config.ts";
@@ -55,7 +56,11 @@ export class Credentials {
       // Do not expose the original error, which may contain secrets: a JSON error quotes the plugin's output, and a
       // spawn error carries its arguments.
       const isMalformed = user.exec && (error instanceof SyntaxError || error instanceof TypeError);
-      const why = isMalformed ? "the exec plugin did not print an ExecCredential" : (error as Error).message.trim();
+      const { message, path = "" } = error as NodeJS.ErrnoException;
+      const shown = hasKeyText(path)
+        ? "a path holds key or certificate text: name a file, or use the -data field"
+        : message;
+      const why = isMalformed ? "the exec plugin did not print an ExecCredential" : shown.trim();
       throw authFailed(`cannot load the credentials of ${source}: ${why || "the exec plugin failed"}`);
     }
     if (headers["Authorization"]) headers["Authorization"] = headers["Authorization"].trim();

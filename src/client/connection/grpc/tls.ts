@@ -3,6 +3,7 @@ import { type ConnectionOptions, connect, createSecureContext, type SecureContex
 import { isError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { checkedSocketPath } from "../../../shared/node/bind.ts";
+import { checkComplete, checkKeyType, lineEndingHint } from "../../../shared/node/pem-checks.ts";
 import { Trust } from "../../../shared/node/trust.ts";
 import { storeErrors } from "../errors.ts";
 import { kindOf } from "../secret.ts";
@@ -38,8 +39,12 @@ export function encryptionOf(options: TlsOptions): Encryption {
     get context() {
       try {
         const current = sources.map((read) => read());
-        if (current.some((pem, at) => pem !== pems[at]))
-          [parsed, pems, renewals] = [parse(current), current, renewals + 1];
+        if (current.some((pem, at) => pem !== pems[at])) {
+          const renewed = parse(current);
+          if (current[0] !== pems[0]) checkComplete("tls.ca", current[0] ?? "");
+          checkKeyType(current[1], current[2]);
+          [parsed, pems, renewals] = [renewed, current, renewals + 1];
+        }
       } catch (error) {
         // A certificate and its key are rarely replaced at the same instant.
         const message = `new connections use the previous TLS certificates: ${(error as Error).message}`;
@@ -79,7 +84,8 @@ function parse([ca, cert, key]: Pems): Pick<Encryption, "context" | "trust"> {
     return { context: createSecureContext({ ...trust.options, cert, key, minVersion: "TLSv1.2" }), trust };
   } catch (error) {
     const reason = isError(error) ? error.message : String(error);
-    throw storeErrors.invalidArgument(`invalid tls options: ${reason}: pass ca, cert and key in PEM format`);
+    const hints = lineEndingHint("tls.cert", cert) + lineEndingHint("tls.key", key);
+    throw storeErrors.invalidArgument(`invalid tls options: ${reason}${hints}: pass ca, cert and key in PEM format`);
   }
 }
 

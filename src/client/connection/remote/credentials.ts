@@ -1,5 +1,6 @@
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { loginHint } from "../../../shared/arguments/secret-text.ts";
 import { authenticate } from "../../../shared/wire/methods.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import { CallFailure, type Channel } from "../channel.ts";
@@ -92,10 +93,10 @@ export class Credentials {
 
   async #login(channel: Channel, timeoutMs: number): Promise<string> {
     const { name, password: secret } = this.#user as UserOptions;
-    const refuse = (cause: Error): never => {
+    const refuse = (cause: Error, hint = ""): never => {
       // The cluster and the function cannot change at the same instant, and consumers must outlast the interval.
       const retryable = this.#hasLoggedIn && typeof secret === "function";
-      const message = `user ${JSON.stringify(name)}: ${cause.message}`;
+      const message = `user ${JSON.stringify(name)}: ${cause.message}${hint}`;
       throw new QuorateError("UNAUTHENTICATED", GrpcStatus.unauthenticated, message, { cause, retryable });
     };
     const password =
@@ -107,7 +108,7 @@ export class Credentials {
     } catch (error) {
       if (!(error instanceof CallFailure)) throw error;
       if (error.code === "AUTH_NOT_ENABLED") this.#token = "";
-      else if (isLoginRejected(error)) return refuse(error);
+      else if (isLoginRejected(error)) return refuse(error, loginHint(password));
       else throw error;
     }
     return this.#token;

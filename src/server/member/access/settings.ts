@@ -4,6 +4,8 @@ import { readFileSync } from "node:fs";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { parseDuration } from "../../../shared/arguments/duration.ts";
+import { hasKeyText, hideKeyText } from "../../../shared/arguments/secret-text.ts";
+import { lineEndingHint } from "../../../shared/node/pem-checks.ts";
 import type { MemberOptions } from "../member-options.ts";
 import { auditPathProblems } from "./audit-file.ts";
 import type { JwtSettings } from "./jwt-tokens.ts";
@@ -54,16 +56,19 @@ function parseAuthToken(text: string | undefined, problems: string[], logger?: L
   const options = new Map<string, string>();
   for (const pair of pairs) {
     const [name = "", value, excess] = pair.split("=");
-    if (value === undefined || excess !== undefined) report(`${JSON.stringify(pair)} is not an option; use NAME=VALUE`);
+    if (value === undefined || excess !== undefined)
+      report(
+        `${JSON.stringify(hideKeyText(pair))} is not an option; use NAME=VALUE${hasKeyText(pair) ? ", with a path as the value" : ""}`,
+      );
     else if (options.has(name)) report(`${JSON.stringify(name)} is given twice; remove one`);
     else options.set(name, value);
   }
   const ignored = [...options.keys()].filter((name) => type !== "jwt" || !JWT_OPTIONS.includes(name));
-  if (ignored.length > 0) logger?.warn({ options: ignored }, "ignoring unknown --auth-token options");
+  if (ignored.length > 0) logger?.warn({ options: ignored.map(hideKeyText) }, "ignoring unknown --auth-token options");
   if (type === "") return "none";
   if (type === "simple") return type;
   if (type === "jwt") return parseJwt(options, report);
-  return report(`the type ${JSON.stringify(type)} is unknown; use simple or jwt`);
+  return report(`the type ${JSON.stringify(hideKeyText(type ?? ""))} is unknown; use simple or jwt`);
 }
 
 function parseJwt(options: ReadonlyMap<string, string>, report: Report): JwtSettings | null {
@@ -84,12 +89,18 @@ function parseJwt(options: ReadonlyMap<string, string>, report: Report): JwtSett
     const path = options.get(option);
     if (!path) return null;
     const name = `${option} ${JSON.stringify(path)}`;
+    let text: string | undefined;
     try {
-      const key = parse(readFileSync(path));
+      const bytes = readFileSync(path);
+      text = bytes.toString();
+      const key = parse(bytes);
       const problem = keyProblem(key, keyType, algorithm);
       return problem === null ? key : report(`${name} ${problem}`);
     } catch (error) {
-      return report(`cannot load ${name} (${(error as Error).message}); use a readable, unencrypted key file`);
+      if (hasKeyText(path)) return report(`${option} is the text of a key; save it to a file and give its path`);
+      if (text?.trim() === "") return report(`${name} is empty; write the key to it`);
+      const hint = lineEndingHint("the file", text);
+      return report(`cannot load ${name} (${(error as Error).message})${hint}; use a readable, unencrypted key file`);
     }
   };
   // The empty passphrase keeps OpenSSL from prompting for an encrypted key.

@@ -1,4 +1,6 @@
 /** Normalizes the client and peer TLS options to one type, and checks their combinations for errors and warnings. */
+
+import { hideKeyText } from "../../../shared/arguments/secret-text.ts";
 import { isTlsUrl } from "../../../shared/wire/urls.ts";
 import type { MemberOptions } from "../member-options.ts";
 
@@ -74,7 +76,9 @@ export function settingsProblems(settings: TlsSettings, metricsUrls: readonly st
 
 export function pairProblems(prefix: string, certFile: string | undefined, keyFile: string | undefined): string[] {
   if ((certFile === undefined) === (keyFile === undefined)) return [];
-  return [`only ${certFile ?? keyFile} was provided: set both ${prefix}cert-file and ${prefix}key-file`];
+  return [
+    `only ${hideKeyText(certFile ?? keyFile ?? "")} was provided: set both ${prefix}cert-file and ${prefix}key-file`,
+  ];
 }
 
 /** Returns warnings for option combinations that etcd accepts but that are less secure than they appear. */
