@@ -1,6 +1,7 @@
 /** Tasks that keep their key's slot while they wait for its pause or its rate. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { addClient } from "../program.ts";
 import { setUpHandler } from "./handler-fixture.ts";
 
 const DAY = 86_400_000;
@@ -18,8 +19,15 @@ async function setUp({ perKey = {}, isPaused = true, pauseMs = DAY, ...options }
     });
   };
   const limits = { concurrency: 1, ...perKey };
-  const type = client.define(handler, { defaults: "0.7", retry: () => 2_000, perKey: limits, ...options });
-  const worker = type.start();
+  const typeOptions = { defaults: "0.7", retry: () => 2_000, perKey: limits, ...options };
+  const type = client.define(handler, typeOptions);
+  // A client's clock starts when it is added.
+  const hosts = [addClient(world), addClient(world)];
+  const deploy = () => {
+    const host = hosts.pop();
+    return { ...host, worker: host.q.tasks.define(client.name, handler, typeOptions).start() };
+  };
+  const first = deploy();
   const task = await run(type.submit(null, { id: "a", key: "k" }));
   await world.advance(200);
   if (isPaused) await run(type.setLimits("k", { pausedUntil: store.clock.wallClock() + pauseMs }));
@@ -27,7 +35,7 @@ async function setUp({ perKey = {}, isPaused = true, pauseMs = DAY, ...options }
   await world.advance(4_000);
   const revision = async () => (await run(q.kv.put("probe", ""))).revision;
   const resume = () => run(type.setLimits("k", { pausedUntil: null, rate: { limit: 9, windowMs: 1_000 } }));
-  return { ...client, type, worker, task, seen, revision, resume };
+  return { ...client, first, task, seen, revision, resume, deploy };
 }
 
 for (const options of [
@@ -50,15 +58,30 @@ for (const options of [
   });
 }
 
+for (const perKey of [{}, { holdWhileWaiting: true }]) {
+  for (const stop of ["drain", "close"]) {
+    test(`after ${stop}(), another worker starts the retry when the pause ends: ${JSON.stringify(perKey)}`, async () => {
+      const { world, run, seen, first, deploy, resume } = await setUp({ perKey });
+      await run(stop === "drain" ? first.worker.drain() : first.q.close());
+      deploy();
+      await world.advance(3_000);
+      assert.equal(seen.calls, "a");
+      await resume();
+      await world.advance(1_000);
+      assert.equal(seen.calls, "aab");
+    });
+  }
+}
+
 for (const [pauseMs, withinMs] of [
   [DAY, 30_000],
   [8_000, 6_000],
 ]) {
-  test(`after its worker has stopped, a retry that was paused for ${pauseMs} ms starts within ${withinMs} ms`, async () => {
-    const { world, run, seen, type, worker, resume } = await setUp({ pauseMs });
-    await run(worker.drain());
+  test(`after its worker has crashed, a retry that was paused for ${pauseMs} ms starts within ${withinMs} ms`, async () => {
+    const { world, seen, first, deploy, resume } = await setUp({ pauseMs });
+    first.process.kill();
+    deploy();
     if (pauseMs === DAY) await resume();
-    type.start();
     await world.advance(withinMs);
     assert.equal(seen.calls, "aab");
   });

@@ -3,10 +3,10 @@
  * key's backlog, where another task could overtake them.
  *
  * Each return to a worker costs several commits, so the delay is long, and this worker ends it as soon as its copy of the
- * limits allows a start. If the worker stops first, the task returns when it is due, like any delayed task.
+ * limits allows a start, or the worker stops. After a crash, the task returns when it is due, like any delayed task.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import type { OperationContext } from "../../../context/operation-context.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
 import { batchesOf } from "../../bulk.ts";
 import { countOf } from "../limits/rate-window.ts";
 import type { Change } from "../state/events.ts";
@@ -27,6 +27,8 @@ const CHECK_INTERVAL_MS = 500;
 const MAX_WAITS = 20_000;
 /** Waking reads the tasks' messages, which can be large. */
 const WAKE_BATCH_SIZE = 16;
+/** How long waking may delay a closing client. */
+const CLOSE_TIMEOUT_MS = 2_000;
 
 interface Wait {
   readonly limitKey: ByteString;
@@ -72,6 +74,18 @@ export class KeyWaits {
     this.#loop.close();
   }
 
+  /** Ends all delays when the worker stops, so that another worker watches their keys. Never rejects. */
+  async wakeAll(): Promise<void> {
+    const { clock, state } = this.#parts.typeContext.store;
+    if (this.#waits.size === 0 || state.is !== "connected") return;
+    using ctx = new OperationContext(clock, { timeoutMs: CLOSE_TIMEOUT_MS });
+    try {
+      await ctx.raceKeepingAlive(this.#end(new Map(this.#waits), ctx));
+    } catch {
+      // The remaining tasks return when they are due.
+    }
+  }
+
   /** Returns the longest that the key's pause or full window can last, or null if this worker knows of neither. */
   #blockedMs(limitKey: ByteString): number | null {
     const { overrides, usage, typeContext } = this.#parts;
@@ -86,11 +100,16 @@ export class KeyWaits {
     const now = typeContext.store.clock.wallClock();
     for (const [id, { maxDueMs }] of this.#waits) if (maxDueMs <= now) this.#waits.delete(id);
     const ended = new Map([...this.#waits].filter(([, { limitKey }]) => this.#blockedMs(limitKey) === null));
+    await this.#end(ended, ctx);
+    return this.#waits.size > 0;
+  }
+
+  async #end(ended: ReadonlyMap<string, Wait>, ctx: OperationContext): Promise<void> {
+    const { typeContext } = this.#parts;
     for (const ids of batchesOf([...ended.keys()], WAKE_BATCH_SIZE)) {
       for (const id of ids) if (this.#waits.get(id) === ended.get(id)) this.#waits.delete(id);
       await changeTasks(typeContext, ids, (task) => this.#wake(task, ended.get(task.id)), ctx, { withValues: true });
     }
-    return this.#waits.size > 0;
   }
 
   #wake(task: StoredTask, wait: Wait | undefined): Change | null {

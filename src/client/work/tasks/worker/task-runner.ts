@@ -61,7 +61,7 @@ export class TaskRunner {
   readonly asyncScope: ScopeUser;
   readonly #startTimes: StartTimes;
   readonly #idleHandlers: IdleHandlers;
-  readonly #keyWaits: KeyWaits;
+  readonly keyWaits: KeyWaits;
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
@@ -76,7 +76,7 @@ export class TaskRunner {
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
-    this.#keyWaits = new KeyWaits(parts);
+    this.keyWaits = new KeyWaits(parts);
     this.asyncScope = new ScopeUser(parts.typeContext.store.clock);
     this.#settler = settler;
     this.#prefetch = prefetch;
@@ -129,7 +129,7 @@ export class TaskRunner {
 
   close(): void {
     this.#starts.close();
-    this.#keyWaits.close();
+    this.keyWaits.close();
     this.#idleHandlers.close();
   }
 
@@ -311,14 +311,14 @@ export class TaskRunner {
   /** Ends the claim of a task whose start its key's limits have denied. */
   async #waitForKey(task: ClaimedTask): Promise<void> {
     const { delivery, retryDueAt } = task;
-    if (task.keepsSlot && delivery.hasRunBefore) return await this.#keyWaits.delay(task);
+    if (task.keepsSlot && delivery.hasRunBefore) return await this.keyWaits.delay(task);
     // With several slots, newly admitted tasks would use each rate window before the retry looks again.
     const hasOnlySlot =
       this.#parts.overrides.limitsOf(delivery.value.key).concurrency === 1 &&
       !this.#starts.exceedsConcurrency(delivery);
     if (retryDueAt === undefined || !hasOnlySlot) return await task.release({ type: "defer" });
     await this.#unavailable.refundToType(task, null);
-    await this.#keyWaits.delay(task, this.#parts.typeContext.store.clock.wallClock() - retryDueAt);
+    await this.keyWaits.delay(task, this.#parts.typeContext.store.clock.wallClock() - retryDueAt);
   }
 
   /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */

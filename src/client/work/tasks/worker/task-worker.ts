@@ -182,12 +182,13 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
       concurrency,
     );
     const running = this.#loops.ended.then(() => batchSettlements.finish());
-    parts.consumer.onStopped(() => {
+    parts.consumer.onStopped(async () => {
       this.#runner.asyncScope.close();
       this.#outage.close();
       this.#hasStopped = true;
       this.#checkPause();
-      return activity.close(Promise.allSettled([running, this.#loops.settled]));
+      const ended = Promise.allSettled([running, this.#loops.settled]);
+      await Promise.all([activity.close(ended), this.#runner.keyWaits.wakeAll()]);
     });
     const work = async (): Promise<void> => {
       await running;
