@@ -29,7 +29,7 @@ export function requestTimeout(description: string, timeoutMs: number, cause: Er
   return new QuorateError(
     "TIMEOUT",
     GrpcStatus.deadlineExceeded,
-    `${description}: no response within ${timeoutMs} ms${cause === null ? "" : ` (last error: ${cause.message})`}`,
+    `${description}: no response within ${Math.ceil(timeoutMs)} ms${cause === null ? "" : ` (last error: ${cause.message})`}`,
     { ...(cause === null ? {} : { cause }), retryable: true },
   );
 }
