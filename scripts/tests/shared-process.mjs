@@ -9,6 +9,8 @@ import { registerHooks } from "node:module";
 import { after, describe, mock } from "node:test";
 import { setImmediate } from "node:timers/promises";
 import { pathToFileURL } from "node:url";
+// It sets the PATH, which must not count as a change by the first file that imports it.
+import "../../test/support/programs.ts";
 
 const ROOT = pathToFileURL(`${process.cwd()}/`).href;
 /** test/support is loaded once, because it manages the ports and the children of the whole process. */

@@ -4,10 +4,20 @@
  * because CI installs them: `.ci/run` sets `QUORATE_TEST_APT=1`, with which a missing Debian package is installed.
  */
 import { execFile, execFileSync } from "node:child_process";
-import { join } from "node:path";
+import { delimiter, join } from "node:path";
 
 const TIMEOUT_MS = 60_000;
 export const INSTALL_TIMEOUT_MS = 900_000;
+
+// The user's PATH never selects a server's version. Each server or client that tests start by name has a script in
+// this folder, which runs Debian's program or fails. Child processes inherit that, including the tests of releases.
+// Within test/, the check of released tests would take a file named "etcd" for data of each test with that string.
+preferPrograms(join(import.meta.dirname, "../../scripts/tests/debian"));
+
+/** Puts `directory` first on the PATH of this process and its children. */
+export function preferPrograms(directory: string): void {
+  process.env["PATH"] = [directory, process.env["PATH"]].filter(Boolean).join(delimiter);
+}
 
 export interface Program {
   /** The display name, such as `etcdctl`. */

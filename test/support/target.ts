@@ -8,10 +8,7 @@ import { fileURLToPath } from "node:url";
 import { CURRENT_ETCD, CURRENT_ETCD_PATH } from "./current-etcd.ts";
 import { ETCD, missing } from "./programs.ts";
 
-/**
- * The targets that run a real etcd: `etcd` is the binary on PATH (version 3.4 on Debian), and `etcd-current` is version
- * 3.7.
- */
+/** The targets that run a real etcd: `etcd` is Debian's version 3.4, and `etcd-current` is version 3.7. */
 export const ETCD_TARGETS = ["etcd", "etcd-current"] as const;
 
 export type TargetName = "quorate" | (typeof ETCD_TARGETS)[number];
