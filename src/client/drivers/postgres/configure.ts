@@ -7,6 +7,7 @@ import type { TlsOptions } from "../../connection/grpc/options.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { type Address, isPort, nameOf, PrimaryFinder, takeHosts } from "./hosts.ts";
 import { type Config, checkParameters, type Purpose } from "./parameters.ts";
+import { hidePasswordErrors } from "./password.ts";
 import type { DriverClass, DriverClient } from "./pg-client.ts";
 import { applyTls } from "./tls.ts";
 import { PostgresUrl, warnOf } from "./url.ts";
@@ -53,6 +54,7 @@ export function configure(Base: DriverClass, options: object, purpose: Purpose, 
     const { ssl } = client;
     // `pg` hides the key from enumeration.
     if (override && ssl) client.connection.ssl = override(ssl === true ? {} : { ...ssl, key: ssl.key }, host);
+    hidePasswordErrors(client);
     bindChannel(client, url.get("channel_binding"));
     return client;
   };

@@ -6,6 +6,7 @@ import type { ConnectionOptions } from "node:tls";
 export interface DriverClient extends EventEmitter {
   host: string;
   port: number;
+  password?: unknown;
   ssl: boolean | ConnectionOptions;
   enableChannelBinding?: boolean;
   readonly sslNegotiation?: string;

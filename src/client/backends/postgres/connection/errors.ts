@@ -91,6 +91,7 @@ export function unlessDenied<T>(running: Promise<T>): Promise<T | undefined> {
 /** Each pattern matches an error's code and message. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/^53300|max_client_conn/, "close idle clients, raise the server's limit, lower maxConnections, or use a pooler"],
+  [/the password function threw/, "check the source of the password"],
   [/does not support SSL/, "turn ssl on in the server, or remove tls and sslmode"],
   [/^ERR_TLS_CERT_ALTNAME_INVALID/, "connect to a name in the certificate, or set tls.serverName to one"],
   [/^ERR_SSL\w*ALERT/, "check the client certificate, in tls.cert and tls.key or in sslcert and sslkey"],

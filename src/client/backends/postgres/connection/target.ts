@@ -3,6 +3,7 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import type { TlsOptions } from "../../../connection/grpc/options.ts";
 import { type Configured, configure, isNative } from "../../../drivers/postgres/configure.ts";
+import { warnIfPasswordDisplaced } from "../../../drivers/postgres/password.ts";
 import type { DriverClass, DriverClient } from "../../../drivers/postgres/pg-client.ts";
 import { EXAMPLE, PostgresUrl } from "../../../drivers/postgres/url.ts";
 import { isOverLimit } from "./errors.ts";
@@ -48,6 +49,7 @@ export async function diallerFor(target: PostgresTarget, tls?: TlsOptions): Prom
   }
   if (tls !== undefined) throw invalidArgument("connect: tls applies only to a URL: set ssl in the pool's options");
   const { options } = pool as PgPool;
+  warnIfPasswordDisplaced(options);
   // Timeouts and idle connections need the socket.
   const Client = isNative(pool.Client, options) ? await loadClient() : pool.Client;
   return diallerOf(configure(Client, options, "store"), async (client) => {

@@ -1,4 +1,5 @@
 import type { OperationContext } from "../../../context/operation-context.ts";
+import { recordPasswordErrors, withoutPassword } from "../../../drivers/postgres/password.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
 import {
   isAuthFailure,
@@ -47,10 +48,11 @@ export class PostgresSession {
    * @throws QuorateError `UNAVAILABLE`, `UNAUTHENTICATED`, `DATABASE_SETTINGS`, or the call's timeout or cancellation
    */
   static async open(pool: PostgresPool, ctx: OperationContext): Promise<PostgresSession> {
+    recordPasswordErrors(pool);
     const opening = pool.connect();
     try {
       return new PostgresSession(await ctx.race(opening), ctx.what);
-    } catch (error) {
+    } catch (thrown) {
       if (ctx.reason !== null) {
         // The pool may still deliver the connection, which must then be released.
         opening.then(
@@ -59,6 +61,7 @@ export class PostgresSession {
         );
         throw ctx.reason;
       }
+      const error = withoutPassword(pool, thrown);
       if (isAuthFailure(sqlState(error) ?? "")) throw unauthenticated(ctx.what, error);
       throw translatePoolerError(ctx.what, error) ?? unavailable(ctx.what, error);
     }
