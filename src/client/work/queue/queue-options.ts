@@ -10,7 +10,10 @@ export interface QueueOptions {
   readonly lanes?: number;
   /** Queue length at which `send` waits or fails with `QUEUE_FULL`; default: no limit. */
   readonly maxLength?: number;
-  /** Minimum time for which a deduplication ID is remembered, in ms; default 5 minutes. */
+  /**
+   * Minimum time for which a deduplication ID is remembered, in ms; default 5 minutes. Outside a transaction, `send`
+   * keeps it for over 15 minutes longer.
+   */
   readonly dedupeMs?: number;
   /** Maximum number of delivery attempts before a message is dead-lettered; default 5. */
   readonly attempts?: number;

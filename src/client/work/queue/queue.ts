@@ -8,7 +8,7 @@
  *
  * Guarantees: after `send` succeeds, the message is kept until it is acknowledged or dead-lettered. Operations passed
  * to `ack` are committed at most once, and only by the message's holder. Messages with the same key are delivered one
- * at a time, in the order in which their sends completed. A deduplication ID is accepted once within `dedupeMs`.
+ * at a time, in the order in which their sends completed. A deduplication ID is kept for at least `dedupeMs`.
  *
  * Not guaranteed: a handler may run more than once, because its consumer can crash before the acknowledgement. Messages
  * without a key are only roughly in send order. Concurrent sends from several clients can exceed `maxLength`. Delays

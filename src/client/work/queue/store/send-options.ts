@@ -19,7 +19,7 @@ export interface SendOptions extends CallOptions {
    * consumers' clocks.
    */
   readonly delayMs?: number;
-  /** Deduplication ID. Within the queue's `dedupeMs`, further sends with this ID from any client are ignored. */
+  /** Deduplication ID. For at least the queue's `dedupeMs`, further sends with this ID from any client are ignored. */
   readonly id?: string;
   readonly headers?: Readonly<Record<string, string>>;
   /** Messages with the same affinity go to the same consumer, as long as it keeps up. */
@@ -44,7 +44,7 @@ export interface OwnerSendOptions extends SendOptions {
 }
 
 const USE_ID =
-  "use id, which drops repeats for dedupeMs even after the message is processed, or submit a task with unique";
+  "use id, which drops repeats for at least dedupeMs even after the message is processed, or submit a task with unique";
 
 export const SEND: Spec<SendOptions> = {
   ...is.CALL,
