@@ -14,8 +14,11 @@ export function clusterGeneration(store: Store): number {
 }
 
 /** Creates the `cause` of the errors that end watches and sessions after a cluster change. */
-export function clusterChanged(evidence: string): QuorateError {
-  const message = `the cluster was replaced or restored from a backup (${evidence})`;
+export function clusterChanged(
+  evidence: string,
+  explanation: string = "the cluster was replaced or restored from a backup",
+): QuorateError {
+  const message = `${explanation} (${evidence})`;
   return new QuorateError("CLUSTER_CHANGED", GrpcStatus.aborted, message);
 }
 

@@ -16,11 +16,17 @@ const BUMP_REVISIONS = 500_000_000;
 
 export class ClusterIdentity {
   readonly #listeners = new Set<(reason: QuorateError) => void>();
+  readonly #explanation: string | undefined;
   #id = 0n;
   #revision = 0;
   #generation = 0;
   /** A key that the user was last allowed to read, for reads that only need the cluster's revision. */
   readableKey = "\0";
+
+  /** @param explanation the possible causes of a change, for a backend that has others than a cluster has */
+  constructor(explanation?: string) {
+    this.#explanation = explanation;
+  }
 
   /** The cluster ID, or 0n if it is not known yet. */
   get id(): bigint {
@@ -59,7 +65,7 @@ export class ClusterIdentity {
     const evidence = evidenceOfChange(this, clusterId, revision, minRevision);
     this.#id = clusterId;
     if (evidence !== null || revision > this.#revision) this.#revision = revision;
-    if (evidence !== null) this.invalidate(clusterChanged(evidence));
+    if (evidence !== null) this.invalidate(clusterChanged(evidence, this.#explanation));
   }
 
   /** Starts a new generation and notifies the listeners. */

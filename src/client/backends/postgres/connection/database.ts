@@ -17,6 +17,7 @@ import { asBase64, RAISED, type Schema } from "../sql/schema.ts";
 import { notify } from "../sql/v3/notifications.ts";
 import { bytesOf, Reader } from "../store/wire.ts";
 import { classify, hadNoEffect, isMissing, isSealed, sqlStateOf } from "./errors.ts";
+import { NotifyWaits } from "./notify-waits.ts";
 import { Outages } from "./outages.ts";
 import type { Connection, Row } from "./pg.ts";
 import { Pool, type Purpose } from "./pool.ts";
@@ -28,6 +29,7 @@ import { Transfers } from "./transfers.ts";
 const REVEALS_DELETION: readonly (string | undefined)[] = [RAISED.keyNotFound, RAISED.leaseNotFound];
 
 const HEADER_BYTES = 16;
+const NEW_HISTORY = "PostgreSQL failed over to a standby, or the store was replaced or restored from a backup";
 
 export interface Statement {
   /** The name of a function or procedure. Its last input is `seen`, which `Database` supplies. */
@@ -81,12 +83,13 @@ export interface DatabaseOptions {
 
 export class Database {
   readonly schema: Schema;
-  readonly identity: ClusterIdentity = new ClusterIdentity();
+  readonly identity: ClusterIdentity = new ClusterIdentity(NEW_HISTORY);
   /** For statements that are not calls of Quorate's functions. */
   readonly pool: Pool;
   readonly #options: DatabaseOptions;
   readonly #outages: Outages;
   readonly #transfers: Transfers;
+  readonly #notifyWaits: NotifyWaits;
   readonly #texts = new Map<string, string>();
   /** The connections whose last hint was not empty. */
   readonly #hinted = new WeakSet<Connection>();
@@ -100,6 +103,7 @@ export class Database {
     this.#outages = new Outages(options.progress, options.clock);
     this.#transfers = new Transfers(options.clock);
     this.pool = new Pool(options.dialler, options.clock, options.maxConnections, options.eagerConnections);
+    this.#notifyWaits = new NotifyWaits(this.pool, options.schema, options.clock);
     this.identity.onChange(() => this.pool.renew());
   }
 
@@ -222,6 +226,7 @@ export class Database {
       return await this.#send(connection, statement, values, attempt, ctx);
     } finally {
       stopFollowing();
+      if (statement.isWrite && statement.isProcedure === true) this.#notifyWaits.onWrite(sentAt);
     }
     const body = new Reader(bytesOf(rows[0]?.[0]));
     const [clusterId, revision] = [body.bigint(), body.number()];

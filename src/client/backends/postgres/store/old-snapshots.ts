@@ -1,5 +1,6 @@
 /**
  * Warns when an old snapshot keeps the rows that this client deletes, which every scan of a queue must then pass over.
+ * A submit likewise passes over the old versions of its producer's outcome marker.
  * Writes trigger the check, so an idle client sends nothing.
  */
 import type { Clock } from "../../../../environment.ts";
@@ -50,7 +51,7 @@ export class OldSnapshots {
     this.#mark = body.bigint();
     if (!body.hasMore) return;
     this.#notBefore = this.#clock.now() + WARNING_INTERVAL_MS;
-    const effect = `PostgreSQL cannot vacuum the schema ${this.#database.schema.id}, so queues and tasks get slower`;
+    const effect = `PostgreSQL cannot vacuum the schema ${this.#database.schema.id}, so queues and tasks get slower, including sends and submits`;
     logOf(this.#clock).warn(`${effect}: an old snapshot is held by ${body.rest().toString()}`, CODE);
   }
 }
