@@ -23,6 +23,7 @@
 
 import { checkOptions, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import { type ByteString, type RequestOp, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
@@ -223,7 +224,7 @@ export class Semaphore {
     };
     try {
       const { succeeded, responses } = await ctx.race(this.#store.txn(request, ctx.callOptions()));
-      if (succeeded) return;
+      if (succeeded) return countLimitKey(session, this.#queue.description);
       const [limit, before, after] = conflicts.map((_, index) => rangeAt(responses, index).kvs[0]);
       const found = limit?.value ?? (before ?? after)?.key.slice(all.key.length).split("-")[0];
       if (found !== `${this.permits}`) throw mismatch(this.#queue.description, `${found} permits`, `${this.permits}`);
@@ -289,6 +290,21 @@ export class Semaphore {
       throw mismatch(this.#queue.description, `${JSON.stringify(value)} in ${key}`, "a number of permits");
     return { permits: Number(digits), label };
   }
+}
+
+const MANY_LIMIT_KEYS = 1_000;
+const limitKeyCounts = new WeakMap<Session, number>();
+
+/** Warns about a session with many limit keys. They must stay, because an idle name needs its key to report `MISMATCH`. */
+function countLimitKey(session: Session, description: string): void {
+  const count = (limitKeyCounts.get(session) ?? 0) + 1;
+  limitKeyCounts.set(session, count);
+  if (count !== MANY_LIMIT_KEYS + 1) return;
+  const subject = `one session has set the limits of over ${MANY_LIMIT_KEYS} semaphores`;
+  const problem = "each leaves a key until the session ends, and other writes wait while the store deletes them all";
+  const remedy = "for a short-lived name, pass { session } from q.session(), and close that session after use";
+  const message = `${description}: ${subject}; ${problem}; ${remedy}`;
+  logOf(session.store.clock).warnOnce(message, "QUORATE_SEMAPHORE_NAMES", subject);
 }
 
 /**
