@@ -7,6 +7,7 @@ import { usesFastCheck } from "./stages.mjs";
 const LOWER_PRIORITY = "data:text/javascript,import{setPriority}from'node:os';setPriority(10)";
 const SEEDED_PROPERTIES = "test/support/seeded-properties.ts";
 const USE_PACKAGE = "test/behaviour/use-package.ts";
+const USE_CURRENT_ETCD = "test/conformance/use-current-etcd.ts";
 /** The assumed durations of a file that has none recorded. */
 const UNRECORDED = { seconds: 10, cpuSeconds: 3 };
 const UNRECORDED_SOAK = { seconds: 180, cpuSeconds: 90 };
@@ -109,5 +110,6 @@ function preloadsOf(jobs, stage, root) {
   const preloads = stage.cpuBound ? [LOWER_PRIORITY] : [];
   if (jobs.some(({ file }) => usesFastCheck(file))) preloads.push(pathToFileURL(join(root, SEEDED_PROPERTIES)).href);
   if (stage.env.QUORATE_TEST_PACKAGE !== undefined) preloads.push(pathToFileURL(join(root, USE_PACKAGE)).href);
+  if (stage.env.QUORATE_TEST_ETCD === "3.7") preloads.push(pathToFileURL(join(root, USE_CURRENT_ETCD)).href);
   return preloads;
 }

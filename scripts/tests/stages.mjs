@@ -74,6 +74,10 @@ export function findStages(root, engines, env) {
       ? cpuBoundStage(name, files, CPU_BOUND_MINUTES)
       : { ...cpuBoundStage(name, files, name === "steady-load" ? 75 : 15), cpuBound: false };
     stages.push(stage);
+    if (name === "conformance") {
+      const repeated = files.filter(usesDebianEtcd);
+      stages.push({ ...stage, name: `${name}-etcd-current`, files: repeated, env: { QUORATE_TEST_ETCD: "3.7" } });
+    }
     if (!ENGINE_STAGES.includes(name) || env.QUORATE_TEST_ENGINE !== undefined) continue;
     for (const engine of engines.slice(1)) {
       const stageEnv = {
@@ -139,6 +143,11 @@ export function usesFastCheck(file) {
 /** Whether a test file starts MySQL, itself or through the participants' list of databases. */
 function usesMysql(file) {
   return /\bMYSQL\b|participants\/accounts\.ts/.test(readFileSync(file, "utf8"));
+}
+
+/** Whether a conformance test compares with etcd 3.4. The others start 3.7 themselves, or no etcd. */
+function usesDebianEtcd(file) {
+  return readFileSync(file, "utf8").includes("missing(ETCD)");
 }
 
 function userOverrides({ QUORATE_CHAOS_ROUNDS: rounds }) {

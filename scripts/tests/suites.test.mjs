@@ -33,13 +33,14 @@ test("each combination of file, engine, target and seed is in exactly one suite"
     const variants = ["default"];
     if (/^test.(behaviour|chaos|conformance|interop)\b/.test(path)) variants.push(...engineNames.slice(1));
     if (/^test.behaviour\b/.test(path)) variants.push("embedded", "etcd", "etcd-current", "postgres", "pgbouncer");
+    if (/^test.conformance\b/.test(path) && /^import .*\bETCD\b/m.test(source(path))) variants.push("3.7");
     if (/^import .*"fast-check"/m.test(source(path))) variants.push("sources");
     if (path.startsWith("test") && /^import .*(MYSQL|participants\/accounts)/m.test(source(path))) variants.push("9");
     return variants.map((variant) => `${path} ${variant}`);
   });
   const actual = jobsOf(Object.values(suites).flat()).map(
     ({ path, stage: { env } }) =>
-      `${path} ${env.QUORATE_TEST_ENGINE ?? env.QUORATE_TEST_TARGET ?? env.QUORATE_PROPERTY_SEED ?? env.QUORATE_TEST_MUTANTS ?? env.QUORATE_TEST_MYSQL ?? env.QUORATE_TEST_PART ?? "default"}`,
+      `${path} ${env.QUORATE_TEST_ENGINE ?? env.QUORATE_TEST_TARGET ?? env.QUORATE_PROPERTY_SEED ?? env.QUORATE_TEST_MUTANTS ?? env.QUORATE_TEST_MYSQL ?? env.QUORATE_TEST_ETCD ?? env.QUORATE_TEST_PART ?? "default"}`,
   );
   assert.ok(expected.length > 0);
   assert.deepEqual(actual.toSorted(), expected.toSorted());

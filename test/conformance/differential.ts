@@ -7,6 +7,7 @@
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary, toJson } from "@bufbuild/protobuf";
 import { TestClient } from "../../src/server/member/testing/client.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
+import { IS_CURRENT, removeKnownDifferences } from "./current-differences.ts";
 
 export type NormalizedResponse = Record<string, unknown>;
 
@@ -56,13 +57,17 @@ export class ServerPair {
     output: O,
     request: MessageInitShape<I>,
   ): Promise<{ etcd: NormalizedResponse; quorate: NormalizedResponse }> {
-    const bytes = toBinary(input, create(input, request));
+    const message = create(input, request);
+    const bytes = toBinary(input, message);
     const sendTo = async ({ client }: ComparedServer): Promise<NormalizedResponse> => {
       const response = await client.raw(path, bytes);
       if (!(response instanceof Uint8Array)) return { ...response };
       return normalize(toJson(output, fromBinary(output, response)));
     };
-    return { etcd: await sendTo(this.etcd), quorate: await sendTo(this.quorate) };
+    const etcd = await sendTo(this.etcd);
+    const quorate = await sendTo(this.quorate);
+    if (IS_CURRENT) removeKnownDifferences(message, etcd, quorate);
+    return { etcd, quorate };
   }
 }
 

@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { ETCD, missing } from "../support/programs.ts";
+import { IS_CURRENT } from "./current-differences.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 const [a, b, one, two] = ["a", "b", "1", "2"].map(base64);
@@ -90,19 +91,23 @@ const refused: typeof requests = [
 
 /** Malformed requests. The two servers word their error messages differently. */
 const malformed: typeof requests = [
-  ["kv/put", { key: "foo" }],
   ["kv/put", { key: "a b" }],
   ["kv/put", { key: 1 }],
   ["kv/put", { key: a, lease: "x" }],
   ["kv/put", { key: a, prev_kv: "true" }],
-  ["kv/range", { key: a, sort_order: "DESCENDING" }],
-  ["kv/txn", { compare: [{ key: a, target: "VALUE", value: two, result: "NOT_EQUALS" }] }],
-  ["kv/txn", { success: [{ request_put: { key: "foo" } }] }],
   ["kv/put", "{"],
   ["kv/put", []],
 ];
 
-describe("the JSON gateway", { skip: missing(ETCD) }, () => {
+/** Unpadded base64 and unknown enum names, which etcd 3.7 accepts. `http-current.test.ts` asserts that difference. */
+const formerlyMalformed: typeof requests = [
+  ["kv/put", { key: "foo" }],
+  ["kv/range", { key: a, sort_order: "DESCENDING" }],
+  ["kv/txn", { compare: [{ key: a, target: "VALUE", value: two, result: "NOT_EQUALS" }] }],
+  ["kv/txn", { success: [{ request_put: { key: "foo" } }] }],
+];
+
+describe("the JSON gateway", { skip: missing(ETCD), timeout: 120_000 }, () => {
   let clusters: readonly ClusterUnderTest[] = [];
   before(async () => {
     clusters = await Promise.all([
@@ -131,13 +136,23 @@ describe("the JSON gateway", { skip: missing(ETCD) }, () => {
     for (const request of requests) await compare(request);
     for (const request of refused) await compare(request, "code");
     for (const request of malformed) await compare(request, "error", "message");
+    if (!IS_CURRENT) for (const request of formerlyMalformed) await compare(request, "error", "message");
     for (const request of repeated) await compare(request, "revision", "mod_revision", "rev", "version");
+  });
+
+  test("an Alarm response has a header, as in etcd 3.7", async () => {
+    for (const cluster of clusters.filter(({ target }) => IS_CURRENT || target === "quorate")) {
+      const { header } = JSON.parse(await (await post(cluster, "kv/range", JSON.stringify({ key: a }))).text());
+      assert.deepEqual(await (await post(cluster, "maintenance/alarm", "{}")).json(), { header });
+    }
   });
 
   test("streams a watch as one message per line until the client disconnects", async () => {
     const watch = JSON.stringify({ create_request: { key: base64("w"), start_revision: "1000" } });
-    const past = JSON.stringify({ create_request: { key: a, start_revision: "4" } });
     for (const cluster of clusters) {
+      // The test writes its own event, so that it does not wait for one that a failed test has not written.
+      const { header } = JSON.parse(await (await post(cluster, "kv/put", JSON.stringify({ key: a }))).text());
+      const past = JSON.stringify({ create_request: { key: a, start_revision: header.revision } });
       const response = await post(cluster, "watch", past);
       const reader = response.body?.pipeThrough(new TextDecoderStream()).getReader();
       let text = "";
@@ -160,7 +175,7 @@ interface WatchMessage {
 
 /** Parses a response and drops the `hidden` fields and those that necessarily differ. */
 function normalize(text: string, hidden: readonly string[]): unknown {
-  return JSON.parse(text, (name, value: unknown) =>
-    ["cluster_id", "member_id", "raft_term", ...hidden].includes(name) ? undefined : value,
-  ) as unknown;
+  // etcd 3.7 no longer repeats `message` in `error`.
+  const dropped = ["cluster_id", "member_id", "raft_term", ...hidden, ...(IS_CURRENT ? ["error"] : [])];
+  return JSON.parse(text, (name, value: unknown) => (dropped.includes(name) ? undefined : value)) as unknown;
 }
