@@ -11,7 +11,7 @@ import { missing } from "../../support/programs.ts";
 import { open, warningsWith } from "./clients.ts";
 
 /** Makes writes of these durations on a simulated clock. `waits` says whether each sample finds a notifier. */
-async function simulate(durations: number[], waits: (sample: number) => boolean) {
+async function simulate(durations: number[], waits: (sample: number) => boolean, readMs = 0) {
   using warnings = warningsWith("QUORATE_NOTIFY_WAIT");
   let [now, samples] = [0, 0];
   const timers = new Set<{ at: number; run: () => void }>();
@@ -26,6 +26,7 @@ async function simulate(durations: number[], waits: (sample: number) => boolean)
   };
   const pool = { use: async () => (waits(samples++) ? [["process 1"]] : []) };
   const subject = new NotifyWaits(pool as never, schemaNamed("quorate"), clock as never);
+  subject.onResponse(now - readMs);
   for (const ms of durations) {
     now += ms;
     for (const timer of timers) if (timer.at <= now && timers.delete(timer)) timer.run();
@@ -38,6 +39,11 @@ async function simulate(durations: number[], waits: (sample: number) => boolean)
 test("fast writes and occasional slow ones cause no request", async () => {
   const durations = Array.from({ length: 200 }, (_, at) => (at % 10 < 4 ? 5_000 : 99));
   assert.deepEqual(await simulate(durations, () => true), { samples: 0, warnings: 0 });
+});
+
+test("a distant server causes no request, unless its writes are much slower than its reads", async () => {
+  assert.deepEqual(await simulate(Array(99).fill(320), () => true, 300), { samples: 0, warnings: 0 });
+  assert.deepEqual(await simulate(Array(99).fill(500), () => true, 300), { samples: 3, warnings: 1 });
 });
 
 test("an occasional wait is not blamed, and checks and warnings are rare", async () => {

@@ -85,7 +85,7 @@ describe("a PostgreSQL password function", { skip: missing(POSTGRES) }, () => {
         await assert.rejects(db.inDoubt(LIMIT), isRedacted);
       }
       await assert.rejects(pool.query("SELECT 1"), { message: new RegExp(SECRET) });
-      assert.ok(!Object.keys(pool.options).includes("password"));
+      assert.equal(pool.options.password, password);
     });
   }
 
@@ -94,6 +94,12 @@ describe("a PostgreSQL password function", { skip: missing(POSTGRES) }, () => {
     t.after(() => pool.end());
     await using db = postgres("db", pool);
     assert.deepEqual(await db.inDoubt(LIMIT), []);
+    for (const password of [SECRET, () => SECRET]) {
+      await using own = postgres("db", login(password));
+      assert.deepEqual(await own.inDoubt(LIMIT), []);
+    }
+    await using rejected = postgres("db", new pg.Pool(login(() => "wrong")));
+    await assert.rejects(rejected.inDoubt(LIMIT), { code: "UNAUTHENTICATED" });
     const [port] = await freePorts(1);
     await using unreachable = postgres("db", new pg.Pool({ ...login(() => SECRET), port }));
     await assert.rejects(unreachable.inDoubt(LIMIT), /unreachable: connect ECONNREFUSED/);

@@ -3,6 +3,7 @@
  * named in a warning, and no message contains a secret.
  */
 import { callbackify } from "node:util";
+import { hasKeyText } from "../../../shared/arguments/secret-text.ts";
 import type { TlsOptions } from "../../connection/grpc/options.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { type Address, isPort, nameOf, PrimaryFinder, takeHosts } from "./hosts.ts";
@@ -90,7 +91,8 @@ export function poolOptions(Default: DriverClass, options: object): object {
     configured ??= configure(Base, options, "participant");
     return new configured.Client(configured.config);
   }
-  return { ...options, Client };
+  // `Client` has the password and redacts its errors, so `withoutPassword` must not.
+  return { ...options, Client, password: undefined };
 }
 
 /** A pool hides its password from enumeration, and the application may replace it, so the options are also inherited. */
@@ -107,7 +109,7 @@ function sampleOf(Base: DriverClass, config: Config, url: PostgresUrl): DriverCl
     const { code, path, syscall } = error as NodeJS.ErrnoException;
     if (syscall !== undefined) {
       // The content of a key may have been given in place of its path.
-      const isShown = path !== undefined && path.length < 160 && !path.includes("-----");
+      const isShown = path !== undefined && path.length < 160 && !path.includes("-----") && !hasKeyText(path);
       const file = isShown ? `the file ${path}` : "a file in sslrootcert, sslcert or sslkey";
       throw url.invalid(`names ${file}, which cannot be read (${code})`);
     }

@@ -11,9 +11,9 @@ interface Login {
   readonly password?: unknown;
 }
 
-/** The functions that `recordPasswordErrors` has installed, and the exceptions that have passed through them. */
-const recorders = new WeakSet<object>();
-const recorded = new WeakSet<object>();
+/** Messages of `pg` and of sockets, which hold no secret. */
+const HARMLESS =
+  /^(?:(?:connect|getaddrinfo|read) E[A-Z_]+(?: \S+)?|(?:Connection terminated|timeout ex|Cannot use a pool|The server does not support SSL)[a-z ]*)$/;
 
 /** `pg` prefers the URL's password to the option, even if the URL has none. */
 export function warnIfPasswordDisplaced(options: unknown): void {
@@ -27,45 +27,30 @@ export function warnIfPasswordDisplaced(options: unknown): void {
 
 /** Replaces the exceptions of the password function, in a client that Quorate has created. */
 export function hidePasswordErrors(client: DriverClient): void {
-  if (typeof client.password === "function")
-    client.password = rethrowing(client.password as PasswordFunction, passwordFailed);
-}
-
-/**
- * Wraps the password function of an application's pool, because nothing else tells its exceptions from those of `pg`.
- * The application's own queries still get the original exception.
- */
-export function recordPasswordErrors(pool: object): void {
-  const { options } = pool as { readonly options?: Login };
-  if (typeof options?.password !== "function" || recorders.has(options.password)) return;
-  const recorder = rethrowing(options.password as PasswordFunction, (error) => {
-    recorded.add(Object(error) as object);
-    return error;
-  });
-  recorders.add(recorder);
-  Reflect.set(options, "password", recorder);
-}
-
-/** Returns an error of `pool.connect()`, or its replacement if it came from a function that is being recorded. */
-export function withoutPassword(pool: object, error: unknown): unknown {
-  const { options } = pool as { readonly options?: Login };
-  if (typeof options?.password !== "function") return error;
-  // A string cannot be recorded, but `pg` itself throws only errors.
-  if (!isError(error) || recorded.has(error)) return passwordFailed(error);
-  // The pool wraps an error that coincides with its timeout.
-  return recorded.has(error.cause as object) ? passwordFailed(error.cause) : error;
-}
-
-function passwordFailed(error: unknown): Error {
-  return new Error(`the password function threw ${kindOf(error)}: log the error in the function to see its message`);
-}
-
-function rethrowing(password: PasswordFunction, convert: (error: unknown) => unknown): PasswordFunction {
-  return async function (this: unknown, ...parameters: unknown[]): Promise<unknown> {
+  if (typeof client.password !== "function") return;
+  const password = client.password as PasswordFunction;
+  client.password = async function (this: unknown, ...parameters: unknown[]): Promise<unknown> {
     try {
       return await password.apply(this, parameters);
     } catch (error) {
-      throw convert(error);
+      throw redacted("the password function", error);
     }
   };
+}
+
+/**
+ * Redacts an error of `connect()` on an application's pool that has a password function. Nothing tells that function's
+ * exceptions from those of `pg`, so only the server's errors and known messages are kept.
+ */
+export function withoutPassword(pool: object, error: unknown): unknown {
+  const { options } = pool as { readonly options?: Login };
+  if (typeof options?.password !== "function") return error;
+  if (isError(error) && "severity" in error && /^[0-9A-Z]{5}$/.test(kindOf(error))) return error;
+  const isHarmless = isError(error) && HARMLESS.test(error.message);
+  const shown = isHarmless ? new Error(error.message) : redacted("pg or the password function", error);
+  return isError(error) && "code" in error ? Object.assign(shown, { code: kindOf(error) }) : shown;
+}
+
+function redacted(source: string, error: unknown): Error {
+  return new Error(`${source} threw ${kindOf(error)}: log the error in the function to see its message`);
 }

@@ -228,6 +228,7 @@ export class Database {
       stopFollowing();
       if (statement.isWrite && statement.isProcedure === true) this.#notifyWaits.onWrite(sentAt);
     }
+    this.#notifyWaits.onResponse(sentAt);
     const body = new Reader(bytesOf(rows[0]?.[0]));
     const [clusterId, revision] = [body.bigint(), body.number()];
     if (generation !== identity.generation && identity.isOther(clusterId)) {

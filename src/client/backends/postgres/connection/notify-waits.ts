@@ -11,6 +11,7 @@ import { unlessDenied } from "./errors.ts";
 import type { Connection, Row } from "./pg.ts";
 import type { Pool } from "./pool.ts";
 
+/** A write is slow if it takes this much longer than the fastest call, so that a distant server is not suspected. */
 const SLOW_WRITE_MS = 100;
 /** A check starts once this many writes in a row, over this long, were slow. */
 const SLOW_WRITES = 5;
@@ -36,6 +37,7 @@ export class NotifyWaits {
   readonly #pool: Pool;
   readonly #schema: Schema;
   readonly #clock: Clock;
+  #fastestMs = Number.POSITIVE_INFINITY;
   #slowWrites = 0;
   #slowSince = 0;
   #notBefore = Number.NEGATIVE_INFINITY;
@@ -46,10 +48,15 @@ export class NotifyWaits {
     this.#clock = clock;
   }
 
+  /** Records a successful call of any kind. */
+  onResponse(sentAt: number): void {
+    this.#fastestMs = Math.min(this.#fastestMs, this.#clock.now() - sentAt);
+  }
+
   /** Records the end of a write, even of one that failed, and starts a check if one is due. */
   onWrite(sentAt: number): void {
     const now = this.#clock.now();
-    this.#slowWrites = now - sentAt < SLOW_WRITE_MS ? 0 : this.#slowWrites + 1;
+    this.#slowWrites = now - sentAt < this.#fastestMs + SLOW_WRITE_MS ? 0 : this.#slowWrites + 1;
     if (this.#slowWrites === 1) this.#slowSince = now;
     if (this.#slowWrites < SLOW_WRITES || now - this.#slowSince < SLOW_PERIOD_MS || now < this.#notBefore) return;
     this.#notBefore = now + CHECK_INTERVAL_MS;

@@ -1,5 +1,5 @@
 import type { OperationContext } from "../../../context/operation-context.ts";
-import { recordPasswordErrors, withoutPassword } from "../../../drivers/postgres/password.ts";
+import { withoutPassword } from "../../../drivers/postgres/password.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
 import {
   isAuthFailure,
@@ -48,7 +48,6 @@ export class PostgresSession {
    * @throws QuorateError `UNAVAILABLE`, `UNAUTHENTICATED`, `DATABASE_SETTINGS`, or the call's timeout or cancellation
    */
   static async open(pool: PostgresPool, ctx: OperationContext): Promise<PostgresSession> {
-    recordPasswordErrors(pool);
     const opening = pool.connect();
     try {
       return new PostgresSession(await ctx.race(opening), ctx.what);
