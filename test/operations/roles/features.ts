@@ -1,0 +1,220 @@
+/** A use of each row of the table of prefixes in `docs/security.md`. Each name is its placeholder, such as `name` for `<name>`. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { directory } from "../../../src/client/backends/files/index.ts";
+import { type Kv, type Quorate, refused, saga, storeBarrier, storeParticipant, tcc } from "../../../src/index.ts";
+import { replica } from "../../../src/replica/index.ts";
+
+export interface Context {
+  readonly q: Quorate;
+  /** Runs the client's timers of the next hour. The test also does so after each use, with its workers still running. */
+  readonly age: () => Promise<void>;
+  /** Handles the rejection of background work, which the test sees as a denied request. */
+  readonly background: (work: Promise<unknown>) => void;
+  readonly path: string;
+  /** A client of another store. */
+  readonly local: Quorate;
+}
+
+const nothing = async (): Promise<void> => undefined;
+
+/** Makes one caller wait while another holds the resource. */
+function contend(resource: { run(use: () => Promise<void>): Promise<unknown> }): Promise<unknown> {
+  return Promise.all([resource.run(nothing), resource.run(nothing)]);
+}
+
+async function transact({ q, local }: Context, kv: Kv): Promise<void> {
+  q.transactions.use(storeParticipant("other", local.kv));
+  for (const protocol of ["2pc", "3pc"] as const) {
+    for (const locking of ["optimistic", "pessimistic"] as const) {
+      await q.transaction(
+        async (tx) => {
+          await tx.on(local.kv).put(crypto.randomUUID(), "");
+          const keys = tx.on(kv, { locking });
+          await keys.put("key", `${(await keys.get("key"))?.value ?? ""}x`);
+        },
+        { protocol, timeoutMs: 120_000 },
+      );
+    }
+  }
+  await q.transactions.recover();
+  await q.transactions.list();
+  assert.equal((await kv.get("key"))?.value, "xxxx");
+}
+
+async function callOnce({ local }: Context, kv: Kv): Promise<void> {
+  await using type = local.sagas.define("key", saga<null>().step("step", { run: (_, { key }) => key }));
+  const { step } = await (await type.start(null)).result();
+  await storeBarrier(kv, "name").once(step, (tx) => tx.put("key", "1"));
+}
+
+async function sync({ age }: Context, site: Quorate, hub: Quorate, keys: number): Promise<void> {
+  await replica(hub, "name").counter("sold").add(1);
+  const stock = replica(site, "name").map("stock");
+  await Promise.all(Array.from({ length: keys }, (_, n) => stock.put(`${n}`, "4")));
+  await using link = replica(site, "name").sync(hub);
+  await link.caughtUp();
+  await age();
+}
+
+export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = {
+  "Keys, watches and key-value transactions in a namespace": async ({ q }) => {
+    const kv = q.kv.namespace("namespace");
+    await kv.cache({ prefix: "" });
+    await kv.put("key", "1", { lease: await q.session({ ttlMs: 86_400_000 }) });
+    await kv.transaction(async (tx) => tx.put("copy", (await tx.get("key"))?.value ?? ""));
+  },
+  Mutex: ({ q }) => contend(q.lock("name")),
+  "Multi-lock": ({ q }) => contend(q.multiLock(["name", "other"])),
+  "Read-write lock": ({ q }) => Promise.all([q.readWriteLock("name").write, q.readWriteLock("name").read].map(contend)),
+  Semaphore: ({ q }) => contend(q.semaphore("name", { permits: 1 })),
+  Election: async ({ q }) => {
+    await (await q.election("name").campaign("a")).proclaim("b");
+    await q.election("name").observe().next();
+  },
+  "Ranked election": ({ q }) => q.rankedElection("name").campaign({ number: 1, value: "a" }),
+  "Group membership": async ({ q }) => {
+    await (await q.group("name").join("a", "idle")).update("busy");
+    await q.group("name").members();
+  },
+  Partitions: async ({ q }) => {
+    const partitions = q.partitions("name", { count: 1 });
+    await new Promise<void>((resolve, reject) => {
+      const owning = partitions.own(async ({ signal }) => {
+        resolve();
+        await once(signal, "abort");
+      });
+      owning.catch(reject);
+    });
+    await partitions.ownerOf("a");
+  },
+  Barrier: async ({ q }) => {
+    await q.barrier("name").close();
+    await Promise.all([q.barrier("name").wait(), q.barrier("name").open()]);
+  },
+  "Double barrier": ({ q }) =>
+    Promise.all([1, 2].map(async () => (await q.doubleBarrier("name", { parties: 2 }).enter()).leave())),
+  Latch: async ({ q }) => {
+    await q.latch("name").set(1);
+    await Promise.all([q.latch("name").wait(), q.latch("name").countDown()]);
+  },
+  "Counter, high-rate counter": async ({ q }) => {
+    await q.counter("name").add();
+    await q.counter("name", { layout: "per-writer" }).add();
+    await q.highRateCounter("name").add();
+  },
+  "Sharded counter": async ({ q }) => {
+    await q.shardedCounter("name").add();
+    await q.shardedCounter("name").get();
+  },
+  "Atomic value": ({ q }) => q.atomicValue("name").update(() => "1"),
+  "Block IDs": ({ q }) => q.blockIds("name").next(),
+  "Snowflake IDs": ({ q }) => q.snowflakeIds("name").next(),
+  "Rate limiter": ({ q }) => q.rateLimiter("name", { limit: 1, windowMs: 1_000 }).acquire(),
+  Queue: async ({ q }) => {
+    const queue = q.queue("name");
+    await queue.send("now", { id: "1" });
+    await queue.send("later", { delayMs: 30_000 });
+    await new Promise((resolve) => void queue.process(async (message) => resolve(message)));
+    await queue.length();
+  },
+  Topic: async ({ q }) => {
+    await q.topic("name").publish("a");
+    const group = q.topic("name").group("group");
+    await new Promise((resolve) => void group.process(async (message) => resolve(message)));
+    await group.lag();
+  },
+  "Tasks and workflows": async ({ q }) => {
+    const type = q.tasks.define(
+      "name",
+      async (_: null, task) => {
+        await task.step("step", () => 1);
+        if (task.attempt === 1) throw new Error("retry");
+        await task.publish("stage", "waiting");
+        return await task.receive("message");
+      },
+      { retry: { baseMs: 1 }, perType: { concurrency: 2, rate: { limit: 100, windowMs: 1_000 } } },
+    );
+    await (await type.submit(null)).cancel();
+    const handle = await type.submit(null);
+    type.start();
+    await handle.send("message", 1);
+    assert.equal(await handle.result(), 1);
+  },
+  "Tasks with `keepLatest`": async ({ q, age }) => {
+    const type = q.tasks.define("name", (n: number) => n, { keepLatest: { done: 1 } });
+    const handles = [await type.submit(1), await type.submit(2)];
+    type.start();
+    await Promise.all(handles.map((handle) => handle.result()));
+    while ((await Array.fromAsync(type.list({ state: "done" }))).length > 1) await age();
+  },
+  "Tasks with `after`": async ({ q }) => {
+    const [first, second] = [q.tasks.define("dependency", (n: number) => n), q.tasks.define("name", (n: number) => n)];
+    const handle = await second.submit(2, { after: [await first.submit(1)] });
+    for (const type of [first, second]) type.start();
+    await handle.result();
+  },
+  "Child tasks": async ({ q, background }) => {
+    const child = q.tasks.define("child", (n: number) => n);
+    const parent = q.tasks.define("parent", (n: number, task) => task.call("call", child, n));
+    const handle = await parent.submit(1);
+    for (const type of [parent, child]) background(type.start().ended);
+    assert.equal(await handle.result(), 1);
+  },
+  Schedules: async ({ q, age, background }) => {
+    await q.schedules.put("name", { everyMs: 1_800_000, task: "type", overlap: "skip" });
+    background(q.schedules.run());
+    while ((await Array.fromAsync(q.tasks.type("type").list())).length === 0) await age();
+    await q.schedules.trigger("name");
+    await q.schedules.list();
+  },
+  Saga: async ({ q, background }) => {
+    const plan = saga<boolean>()
+      .step("first", { run: nothing, compensate: nothing })
+      .step("second", { run: (fails) => (fails ? Promise.reject(refused("no")) : nothing()) });
+    const type = q.sagas.define("name", plan);
+    background(type.ended);
+    await (await type.start(false)).result();
+    await assert.rejects((await type.start(true)).result(), { code: "SAGA_COMPENSATED" });
+  },
+  TCC: async ({ q, background }) => {
+    const type = q.tcc.define("name", tcc<null>().service("a", { try: nothing, confirm: nothing, cancel: nothing }));
+    background(type.ended);
+    await (await type.start(null)).result();
+  },
+  "`storeBarrier`": (context) => callOnce(context, context.q.kv),
+  "`storeBarrier` in a namespace": (context) => callOnce(context, context.q.kv.namespace("namespace")),
+  "Distributed transactions": (context) => transact(context, context.q.kv),
+  "Distributed transactions in a namespace": (context) => transact(context, context.q.kv.namespace("namespace")),
+  "Distributed transactions that submit or send": ({ q }) =>
+    q.transaction(
+      async (tx) => {
+        await tx.on(q.tasks.type<number, void>("type")).submit(1);
+        await tx.on(q.queue("name")).send("a");
+      },
+      { timeoutMs: 120_000 },
+    ),
+  "Service registration": async ({ q }) => {
+    await q.services.register({ service: "name", id: "a", address: "127.0.0.1", port: 1 });
+    await q.services.drain("name", "a");
+  },
+  "Service lookup": async ({ q }) => {
+    await q.services.instances("name");
+    await q.services.watch("name").next();
+  },
+  Files: async ({ q, path }) => {
+    const files = q.files("name", { storage: directory(path) });
+    await files.put("a", "text");
+    await files.rename("a", "b");
+    assert.equal(await (await files.get("b"))?.text(), "text");
+    await files.delete("b");
+    await files.gc();
+  },
+  "Replica, on the hub": (context) => sync(context, context.local, context.q, 1),
+  // A link stores its progress only if it has over a page of keys to compare.
+  "Replica, on the store that calls `sync()`": (context) => sync(context, context.q, context.local, 130),
+  "Lists of all names or workers": async ({ q }) => {
+    await Promise.all([q.queueNames(), q.topicNames(), q.workers(), q.services.list()]);
+    for (const kind of [q.tasks, q.sagas]) await Array.fromAsync(kind.types());
+  },
+};
