@@ -26,7 +26,13 @@ export const BACKENDS = {
 /** Files that are named `*.integration`, but take at most 4 CPU seconds. */
 const CHEAP = [
   "scripts/npm-scripts.integration.test.mjs",
-  ...integration("src/cli", ["backup/incomplete", "backup/snapshot-restore", "etcd-snapshot/bolt", "replace-file"]),
+  ...integration("src/cli", [
+    "backup/incomplete",
+    "backup/snapshot-restore",
+    "etcd-snapshot/bolt",
+    "replace-file",
+    "tls-files",
+  ]),
   ...integration("src/client", ["api/many-schedules", "placement/balance/overload"]),
   ...integration("src/client/connection", ["grpc/grpc-dialler", "secret"]),
   ...integration("src", ["server/member/access/bcrypt", "simulator/cluster/starved-members"]),
