@@ -305,9 +305,9 @@ export class Transactions implements AsyncDisposable {
     await ctx.raceKeepingAlive(ended).catch(() => undefined);
     this.#threePhase.stop();
     if (ctx.isDone) return;
-    await ctx
-      .raceKeepingAlive(Promise.all([this.#slots.close(), this.#outcomeLog.flush(ctx.callOptions())]))
-      .catch(() => undefined);
+    // `callOptions()` throws at the deadline.
+    const flush = async (): Promise<void> => await this.#outcomeLog.flush(ctx.callOptions());
+    await ctx.raceKeepingAlive(Promise.all([this.#slots.close(), flush()])).catch(() => undefined);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
