@@ -92,7 +92,7 @@ describe("beside a slow notifying commit in another database", { skip: missing(P
         ({ arguments: [text, values] }) => text.includes("pg_locks") && values?.[0] === writeLock,
       );
     await until(() => assert.ok(warnings.messages.length > 0 && samples().length >= 3));
-    assert.deepEqual((await Promise.all(samples().map(({ result }) => result))).flat(), []);
+    assert.deepEqual((await Promise.all(samples().map(({ result }) => Promise.resolve(result)))).flat(), []);
     isRunning = false;
     await server.configure("synchronous_standby_names", "");
     await holder.query("SELECT pg_advisory_unlock_all()");
