@@ -69,18 +69,19 @@ function start(q, calls, prefix, options = {}) {
     );
 }
 
+const notFound = () => failureOf(GrpcStatus.unimplemented, "received HTTP status 404", "proxy");
+const badGateway = () => failureOf(GrpcStatus.unavailable, "received HTTP status 502", "proxy");
 const SUBMIT = { submit: WRITES.submit };
 const TIMED_OUT = /^(TIMEOUT.*outageTimeoutMs|OUTCOME_UNKNOWN)/;
 
 for (const [title, fault, withinMs, writes = SUBMIT, calls = SUBMIT] of [
+  ["responds with 502", badGateway, 30_000, WRITES, ALL_CALLS],
+  ["responds with 404", notFound, 30_000],
   [
-    "responds with 502",
-    () => failureOf(GrpcStatus.unavailable, "received HTTP status 502", "proxy"),
+    "responds with 502, and has no health route",
+    (method) => (method === livenessProbe ? notFound() : badGateway()),
     30_000,
-    WRITES,
-    ALL_CALLS,
   ],
-  ["responds with 404", () => failureOf(GrpcStatus.unimplemented, "received HTTP status 404", "proxy"), 30_000],
   ["holds requests", () => Infinity, 45_000],
 ] as const) {
   test(`outageTimeoutMs ends only calls without a limit of their own if the proxy ${title}`, async (t) => {
@@ -111,6 +112,7 @@ const { status, message } = etcdErrors.tooManyRequests();
 for (const [title, fault] of [
   ["full", (method) => (method === put ? new QuotaRejection("full") : null)],
   ["slower than a request's timeout", () => 7_000],
+  ["slow behind a proxy with no health route", (method) => (method === livenessProbe ? notFound() : 7_000)],
   ["overloaded", (method) => (method === livenessProbe ? null : CallFailure.answered(status, message))],
 ] as const) {
   test(`a store that is ${title} is stalled, but in no outage`, async (t) => {

@@ -174,7 +174,7 @@ export class Calls {
         } else if (remedy === "elsewhere" && ctx.reason === null) {
           stalls?.failed(error);
         }
-        if (remedy === "elsewhere") stalls?.checkReachability(connected.channel, limits.timeoutMs);
+        if (remedy === "elsewhere") stalls?.checkReachability(connected.channel, limits.timeoutMs, error);
         const isOutcomeUnknown = sent && mayTakeEffect && !kind.isRead;
         if (ctx.reason !== null)
           throw isOutcomeUnknown ? writeError(ctx.what, error, ctx.reason) : explainTimeout(ctx, ctx.reason);

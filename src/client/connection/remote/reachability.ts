@@ -24,7 +24,7 @@ export class Reachability {
   }
 
   /** Waits at least as long as a request would, and for as long as a slow transfer makes progress. */
-  async check(channel: Channel, requestTimeoutMs: number): Promise<void> {
+  async check(channel: Channel, requestTimeoutMs: number, attempt: CallFailure): Promise<void> {
     if (this.#checking.has(channel)) return;
     this.#checking.add(channel);
     const responses = this.#responses;
@@ -34,7 +34,7 @@ export class Reachability {
       this.responded();
     } catch (error) {
       if (lacksHealthService(error)) this.responded();
-      else if (responses === this.#responses) this.#isUnreachable = true;
+      else if (responses === this.#responses && !isOnlyCheckRefused(error, attempt)) this.#isUnreachable = true;
     } finally {
       this.#checking.delete(channel);
     }
@@ -43,4 +43,15 @@ export class Reachability {
 
 function lacksHealthService(error: unknown): boolean {
   return error instanceof CallFailure && !(error instanceof ProxyRefusal) && error.status === GrpcStatus.unimplemented;
+}
+
+/** A proxy that forwards requests, but has no route for the health check, shows nothing about the member. */
+function isOnlyCheckRefused(check: unknown, attempt: CallFailure): boolean {
+  const refusal = refusalOf(check);
+  return refusal !== undefined && refusal.status !== GrpcStatus.unavailable && refusalOf(attempt) === undefined;
+}
+
+function refusalOf(error: unknown): ProxyRefusal | undefined {
+  if (error instanceof ProxyRefusal) return error;
+  return error instanceof CallFailure ? refusalOf(error.cause) : undefined;
 }

@@ -10,7 +10,7 @@ import type { Clock, Scheduled } from "../../../environment.ts";
 import type { TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
-import type { Channel } from "../channel.ts";
+import type { CallFailure, Channel } from "../channel.ts";
 import { noSpaceOf } from "../no-space.ts";
 import { ProgressMonitor, STALL_MS } from "../progress-monitor.ts";
 import { Reachability } from "./reachability.ts";
@@ -58,8 +58,8 @@ export class StallReporter {
   }
 
   /** Updates `isUnreachable` after an attempt has failed on `channel`. It sends nothing unless the client is stalled. */
-  checkReachability(channel: Channel, requestTimeoutMs: number): void {
-    if (this.progress.state.is === "connecting") void this.#reachability.check(channel, requestTimeoutMs);
+  checkReachability(channel: Channel, requestTimeoutMs: number, attempt: CallFailure): void {
+    if (this.progress.state.is === "connecting") void this.#reachability.check(channel, requestTimeoutMs, attempt);
   }
 
   /** Records a lost connection or a failed attempt that was sent at `sentAt`. */
