@@ -85,6 +85,14 @@ test("an explicit quota replaces the limit on data", async () => {
   assert.equal(await fill(await clusterWith(() => ({ ...LIMITS, limitsData: false }))), 14_000);
 });
 
+test("with an explicit quota and configured history, only large deletions are refused", async () => {
+  const cluster = await clusterWith(() => ({ ...LIMITS, limitsData: false, mayCompact: false }));
+  await fill(cluster);
+  assert.match(outcome(await cluster.run(2n, deletion(0, 14_000))), /at most 5000/);
+  for (const from of [0, 5_000, 10_000])
+    assert.equal(outcome(await cluster.run(2n, deletion(from, from + 5_000))), "ok");
+});
+
 test("each level is reported once, and again after the store was emptied", () => {
   const driver = new Driver();
   const levels: unknown[] = [];

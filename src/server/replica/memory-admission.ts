@@ -106,10 +106,11 @@ export class MemoryAdmission {
     const kind = kindOf(command);
     if (kind !== CommandKind.deleteRange && kind !== CommandKind.txn) return command;
     const { keys, named } = keyspace.deletionSize(decodeCommand(command));
-    const { mayCompact, minHistoryBytes } = this.#options;
-    const isCompacted = mayCompact || keyspace.historyBytes <= minHistoryBytes;
+    const { mayCompact, minHistoryBytes, limitsData } = this.#options;
+    // With an explicit quota, puts add to the history unchecked, and refusing small deletions would stop locks and tasks.
+    const allowsSmall = limitsData !== true || mayCompact || keyspace.historyBytes <= minHistoryBytes;
     // Named keys are bounded by the size of the batches in flight.
-    const guaranteed = isCompacted ? named + Math.max(0, ALWAYS_DELETABLE_KEYS - this.#rangeKeys) : 0;
+    const guaranteed = allowsSmall ? named + Math.max(0, ALWAYS_DELETABLE_KEYS - this.#rangeKeys) : 0;
     const fitting = Math.max(guaranteed, this.#fittingKeys(keyspace));
     if (keys > fitting) return refusalCommand(fitting);
     this.#rangeKeys += keys - named;
