@@ -31,8 +31,10 @@ export interface Queryable {
 /**
  * A backend that waits for a standby does not notice that its client has left. With this lock only one waits, and the
  * others time out, so retries cannot use up the server's connections. The keys spell "quor" and "sync".
+ * A session whose commits do not wait needs no lock.
  */
-const LOCK = "SELECT pg_advisory_xact_lock(1903521650, 1937337955)";
+const LOCK =
+  "SELECT pg_advisory_xact_lock(1903521650, 1937337955) WHERE current_setting('synchronous_commit') NOT IN ('local', 'off')";
 
 /** A commit waits only if it has written WAL. This write needs no table, and logical decoding reports no change. */
 const WRITE = "SELECT lo_unlink(lo_create(0))";
