@@ -122,3 +122,19 @@ test("a write to a full heap sweeps, and the deletions of the compacted revision
   driver.put("l");
   assert.equal(keyspace.heapBytes, keyspace.liveHeapBytes);
 });
+
+test("the deletions at a snapshot's compacted revision count as retained once they are compacted", () => {
+  const driver = new Driver();
+  const { keyspace } = driver;
+  driver.apply(thousandPuts(0));
+  driver.compact(driver.apply(deletion(0, 1_000)).revision);
+  driver.put("k");
+  const image = keyspace.freeze();
+  keyspace.sweep(10_000);
+  assert.equal(keyspace.pinnedBytes, 0);
+  driver.compact(keyspace.revision);
+  keyspace.sweep(10_000);
+  assert.ok(keyspace.pinnedBytes > 100_000, `${keyspace.pinnedBytes} bytes`);
+  assert.equal(loadSnapshot(bytesOf(image)).keyCount, 1);
+  assert.equal(keyspace.pinnedBytes, 0);
+});

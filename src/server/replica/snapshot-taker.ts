@@ -6,6 +6,7 @@
 import type { Clock, Logger } from "../../environment.ts";
 import { isError, QuorateError } from "../../errors.ts";
 import type { SnapshotMeta } from "../consensus/engine.ts";
+import type { SnapshotWriter } from "../persistence/storage.ts";
 import type { KeyspaceImage } from "../state-machine/keyspace.ts";
 import type { SnapshotTarget } from "./timed-snapshots.ts";
 
@@ -151,25 +152,33 @@ export class SnapshotTaker {
   take(meta: SnapshotMeta, image: KeyspaceImage): void {
     if (this.#taking !== null || this.#stopped) return image.release();
     this.reset();
-    this.#taking = this.#write(meta, image)
+    // No closure may refer to the image: it would keep compacted records in memory, uncounted, during a slow commit.
+    this.#taking = this.#commit(meta, image.compactRevision, this.#write(meta, image))
       .catch((error: unknown) => this.#handleFailure(meta, error))
       .finally(() => {
-        image.release();
         this.#taking = null;
       });
   }
 
-  async #write(meta: SnapshotMeta, image: KeyspaceImage): Promise<void> {
-    const writer = await this.#storage.beginSnapshot(meta);
+  async #write(meta: SnapshotMeta, image: KeyspaceImage): Promise<SnapshotWriter> {
+    let writer: SnapshotWriter | undefined;
     try {
+      writer = await this.#storage.beginSnapshot(meta);
       for (const chunk of image.chunks(SNAPSHOT_CHUNK_BYTES)) {
         if (this.#stopped) break;
         await writer.write(chunk);
       }
+      return writer;
     } catch (error) {
-      await writer.abort();
+      await writer?.abort();
       throw error;
+    } finally {
+      image.release();
     }
+  }
+
+  async #commit(meta: SnapshotMeta, compactRevision: number, written: Promise<SnapshotWriter>): Promise<void> {
+    const writer = await written;
     if (this.#stopped) return await writer.abort();
     const bytes = writer.offset;
     await writer.commit();
@@ -178,7 +187,7 @@ export class SnapshotTaker {
       { index: meta.index, epoch: meta.epoch, bytes },
       `wrote snapshot at index ${meta.index}, ${bytes} bytes`,
     );
-    this.#taken(meta, bytes, image.compactRevision);
+    this.#taken(meta, bytes, compactRevision);
   }
 
   /**

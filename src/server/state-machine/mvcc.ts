@@ -362,7 +362,11 @@ export class Mvcc {
   /** Bytes of compacted history that only pins keep in memory. */
   get pinnedBytes(): number {
     let bytes = 0;
-    for (const { floor } of this.#pins) bytes = Math.max(bytes, this.#freed - this.#history.supersededUpTo(floor));
+    for (const { floor } of this.#pins) {
+      if (floor === this.#compactRevision) continue;
+      // A pin also keeps the tombstones of its own revision, which can be all keys of a lease.
+      bytes = Math.max(bytes, this.#freed - this.#history.supersededUpTo(floor) + this.heap.floor);
+    }
     return bytes;
   }
 

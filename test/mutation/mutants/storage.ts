@@ -80,11 +80,11 @@ export const storage: readonly Mutant[] = [
         file: "src/server/replica/snapshot-taker.ts",
         text: "    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
         replacement:
-          "    this.#taken(meta, bytes, image.compactRevision);\n    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
+          "    this.#taken(meta, bytes, compactRevision);\n    await writer.commit();\n    this.#lastSnapshotBytes = bytes;",
       },
       {
         file: "src/server/replica/snapshot-taker.ts",
-        text: "    );\n    this.#taken(meta, bytes, image.compactRevision);\n",
+        text: "    );\n    this.#taken(meta, bytes, compactRevision);\n",
         replacement: "    );\n",
       },
       {
