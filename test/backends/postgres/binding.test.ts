@@ -128,6 +128,30 @@ describe("calls are bound to their transaction", { skip: missing(POSTGRES), conc
       assert.deepEqual(await app.rows(), ["false", "true"]);
     });
 
+    test(`a ${kind} is retried if the server crashes during its completion`, async (t) => {
+      const crashing = await PostgresServer.start();
+      t.after(() => crashing.stop());
+      await using app = await application(crashing.connectionString);
+      const errors = [];
+      const handle = await submit(app.q, kind, async (complete, { attempt }) => {
+        const tx = await app.begin();
+        tx.client.on("error", () => undefined);
+        await tx.insert(attempt);
+        const query = async (...args) => {
+          const result = await tx.client.query(...args);
+          if (attempt === 1) await crashing.kill().then(() => crashing.restart());
+          return result;
+        };
+        await complete({ query }).catch((error) => {
+          errors.push(error.message);
+          throw error;
+        });
+        await tx.commit();
+      });
+      assert.deepEqual([await handle.result(LIMIT), await app.rows()], ["paid", ["2"]]);
+      assert.doesNotMatch(errors[0], /run BEGIN/);
+    });
+
     test(`an oversized effect key keeps the SQL of a ${kind} from committing`, async () => {
       await using app = await application(server.connectionString);
       const handle = await submit(app.q, kind, async (complete, task) => {

@@ -7,7 +7,7 @@
  */
 import { randomUUID } from "node:crypto";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { type SqlClient, sqlStateIn } from "./sql-client.ts";
+import { isConnectionLost, type SqlClient, sqlStateIn } from "./sql-client.ts";
 
 /** The SQLSTATE of `failIf`. */
 export const FAILED = "22P02";
@@ -31,6 +31,8 @@ export function failIf(condition: string): string {
 
 export class Binding implements Disposable {
   readonly client: SqlClient;
+  /** The driver's error, if a statement has found the connection lost. */
+  connectionError: unknown;
   readonly #setting = freeSettings.pop() ?? `quorate.call_${settingCount++}`;
   readonly #token = randomUUID();
   readonly #ends: EndCounter;
@@ -62,6 +64,7 @@ export class Binding implements Disposable {
       this.#isEstablished = true;
       return result;
     } catch (error) {
+      if (isConnectionLost(error)) this.connectionError = error;
       const state = sqlStateIn(error);
       if (state === PRISMA_CLOSED) throw notInTransaction(what, error);
       // The server has failed the transaction itself.

@@ -173,8 +173,10 @@ export class GuardedKeys {
   }
 
   /** Fails a transaction whose locks the store cannot see, and returns the reason. */
-  async notLocked(binding: Binding): Promise<Error> {
+  async notLocked(binding: Binding): Promise<unknown> {
     const isOpen = await binding.fail();
+    // This is no misuse, so the task may be retried. After a crash, `pg_xact_status` cannot confirm the rollback.
+    if (binding.connectionError !== undefined) return binding.connectionError;
     return isOpen ? otherDatabase(this.#what, this.#store.database.schema.id) : notInTransaction(this.#what);
   }
 }

@@ -20,3 +20,10 @@ export function sqlStateIn(error: unknown, depth = 0): string | undefined {
   const quoted = /Code: `(\w{5})`/.exec(messageOf(error))?.[1];
   return quoted ?? sqlStateIn(cause, depth + 1) ?? (typeof code === "string" ? code : undefined);
 }
+
+/** Whether an error from the user's driver reports a lost connection. `pg` gives two such errors no code. */
+export function isConnectionLost(error: unknown): boolean {
+  if (/^(08...|57P0.|25P0[34]|ECONNRESET|EPIPE|ETIMEDOUT)$/.test(sqlStateIn(error) ?? "")) return true;
+  const { cause } = Object(error) as { readonly cause?: unknown };
+  return [error, cause].some((each) => /terminated unexpectedly|encountered a connection error/.test(messageOf(each)));
+}
