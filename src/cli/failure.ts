@@ -10,6 +10,7 @@
 import { constants } from "node:os";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
 import { escapeControls } from "../shared/arguments/control-characters.ts";
+import { cutAtKeyText } from "../shared/arguments/secret-text.ts";
 
 export const ExitCode = {
   ok: 0,
@@ -69,9 +70,9 @@ export function exitCodeOf(error: unknown): number {
     : ExitCode.failed;
 }
 
-/** Returns the line that reports an error that a command threw. */
+/** Returns the line that reports an error that a command threw. It shows no key that was given in place of a path. */
 export function errorLine(error: unknown): string {
-  return `${exitCodeOf(error) === ExitCode.usage ? "quorate" : "Error"}: ${oneLine(error)}`;
+  return `${exitCodeOf(error) === ExitCode.usage ? "quorate" : "Error"}: ${cutAtKeyText(oneLine(error))}`;
 }
 
 /** Human-readable explanations of system error codes. */

@@ -17,7 +17,7 @@ import { readMessageLines } from "./input.ts";
 import { run } from "./program.ts";
 import { parseCommandLine } from "./serve/command-line.ts";
 import { parseConfigFile } from "./serve/config-file.ts";
-import { collectSettings } from "./serve/sources.ts";
+import { collectSettings, fileSettings } from "./serve/sources.ts";
 import { parseTxn } from "./txn-text.ts";
 
 function terminalWith(input: string) {
@@ -45,6 +45,9 @@ async function messagesFor(path: string) {
   return [
     await refusal(["get", "a", "--cert", path, "--key", path]),
     await refusal(["get", "a", "b", path]),
+    await refusal(["worker", "--", path]),
+    await refusal(["restore", "--", path]),
+    await refusal(["serve", "--audit-log", path, "surplus"]),
     thrownBy(() => new Encryption({ certFile: path, keyFile: path }, { side: "peer", logger: {} as Logger })),
     pairProblems("--", undefined, path).join(),
     authProblems({ authToken: `jwt,sign-method=ES256,priv-key=${path}` }).join(),
@@ -105,6 +108,16 @@ test("a comment in a JSON configuration is named", () => {
   assert.throws(() => parseConfigFile("q", '/* b */\n{"name": "a"}'), /q:1: \/\* does not start a comment/);
   assert.match(parseConfigFile("q", '{\n// b\n"name": "a"}')[0]?.warning ?? "", /does not start a comment/);
   assert.equal(parseConfigFile("q", '{"name": "a // b", cors: http://a } # //').length, 2);
+});
+
+test("the warnings about a comment in JSON do not show the next setting's value", () => {
+  for (const comment of ["// old", "/* old */", "// old, unused"]) {
+    const notes = [];
+    const entries = parseConfigFile("q", `{\n ${comment}\n "discovery-password":"hunter2"\n}`, () => false);
+    fileSettings(entries, "q:", false, { notify: (_level, message) => notes.push(message) });
+    assert.match(notes.join("\n"), /next setting may be ignored.*"discovery-password":… is unknown and ignored/s);
+    assert.doesNotMatch(notes.join(), /hunter2/);
+  }
 });
 
 test("an array given to --lines is named, and lines that are arrays still pass", async () => {

@@ -37,8 +37,13 @@ export function chosenSchema(url: string, flag: string | undefined): Schema {
 function withFlags<T>({ url, options }: PostgresTarget, open: () => Promise<T>): Promise<T> {
   chosenSchema(url, options.schema);
   searchPeersIn(process.cwd());
-  const password = new URLSearchParams(url.slice(url.indexOf("?") + 1)).getAll("password").at(-1);
-  return open().catch((error: unknown) => rethrow(error, password));
+  return open().catch((error: unknown) => rethrow(error, passwordOf(url)));
+}
+
+/** Returns the password of `--password` or `PGPASSWORD`, if `pg` uses it. A file's whitespace can end up in both. */
+function passwordOf(url: string): string | undefined {
+  const parameter = new URLSearchParams(url.slice(url.indexOf("?") + 1)).getAll("password").at(-1);
+  return parameter || (/^\w+:\/\/[^/?:]*:[^/?]+@/.test(url) ? undefined : process.env["PGPASSWORD"]);
 }
 
 function rethrow(error: unknown, password?: string): never {

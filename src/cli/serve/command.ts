@@ -2,7 +2,7 @@
 import { type Command, Option } from "commander";
 import { ETCD_VERSION, QUORATE_VERSION } from "../../server/member/version.ts";
 import { setHelp } from "../commands/help.ts";
-import { ExitCode, ExitWith, oneLine } from "../failure.ts";
+import { ExitCode, ExitWith, errorLine, usageError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
 import { type CommandLine, parseCommandLine } from "./command-line.ts";
 import { CONFIG_FILE_FLAG, type Flag, flags } from "./flags.ts";
@@ -44,7 +44,7 @@ async function serve(line: CommandLine, terminal: Terminal): Promise<void> {
   if (problems.length > 0)
     throw new ExitWith(
       isSupervised && hasPermanentProblem ? ExitCode.permanent : ExitCode.usage,
-      problems.map((problem) => `quorate: ${oneLine(problem)}`).join("\n"),
+      problems.map((problem) => errorLine(usageError(problem))).join("\n"),
     );
   const { runServe } = await import("./run.ts");
   const { startMember } = await import("../../server/member/member.ts");

@@ -72,9 +72,11 @@ export function fileSettings(
 ): Settings {
   const settings = new Map<string, Setting>();
   for (const { name: key, value, line, warning } of entries) {
-    const source = `${prefix}${line}: ${key}`;
+    // After a comment in JSON, the key contains the next setting, whose value may be a secret.
+    const source = `${prefix}${line}: ${key.replace(/:.+/s, ":…")}`;
     const name = settingName(key);
-    if (warning !== undefined) report.notify("warn", `${prefix}${line}: ${warning}`);
+    if (warning !== undefined)
+      report.notify("warn", `${prefix}${line}: ${warning}, or the next setting may be ignored`);
     else if (name === undefined) report.notify("warn", `${source} is unknown and ignored: ${suggestName(key)}`);
     else setLast(settings, name, { text: value, source, inFile: true, forEtcd }, report);
   }

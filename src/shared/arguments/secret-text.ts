@@ -16,6 +16,14 @@ export function hideKeyText(text: string): string {
   return hasKeyText(text) ? HIDDEN_KEY : text;
 }
 
+/** Ends a message where a key or certificate starts. Its end cannot be found once it is quoted, wrapped or shortened. */
+export function cutAtKeyText(message: string): string {
+  const at = message.search(KEY_TEXT);
+  if (at === -1) return message;
+  const start = message.slice(0, at).replace(/["']?(?:-+|LS)?$/, "");
+  return `${start.trimEnd()} ${HIDDEN_KEY}: save it to a file, and give that file's path`.trimStart();
+}
+
 const INVISIBLE: Readonly<Record<string, string>> = {
   " ": "a space",
   "\t": "a tab",

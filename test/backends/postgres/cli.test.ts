@@ -180,6 +180,19 @@ describe("the CLI on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_000, c
     await fails(1, /does not support SSL/, "get k --insecure-skip-tls-verify", inSchema("login"));
   });
 
+  test("a failed login names whitespace in PGPASSWORD, unless another password is used", async () => {
+    await pool.query("CREATE ROLE spaced LOGIN SUPERUSER PASSWORD 'right'");
+    const { hba_file: rules } = (await pool.query("SHOW hba_file")).rows[0];
+    writeFileSync(rules, `host all spaced 127.0.0.1/32 scram-sha-256\n${readFileSync(rules, "utf8")}`);
+    await pool.query("SELECT pg_reload_conf()");
+    const env = { PGPASSWORD: "right\r" };
+    const login = async (user) =>
+      (await quorate(["get", "k", "--endpoints", `${urlOf(user)}?schema=spaced`], { env })).stderr;
+    const isNamed = async () => assert.match(await login("spaced"), /ends with a carriage return/);
+    await eventually("the CR is named", isNamed, { withinMs: 60_000 });
+    assert.match(await login("spaced:wrong"), /^(?!.*carriage return).*password/);
+  });
+
   test("migrate creates the schema once", async () => {
     const env = inSchema("migrated");
     await fails(2, /the role "absent" does not exist/, "migrate --grant absent", env);
