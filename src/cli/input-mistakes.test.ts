@@ -67,6 +67,10 @@ test("a key in place of a path is not shown, but a path is", async () => {
   for (const message of await messagesFor(path)) assert.ok(message.includes(path), message);
 });
 
+test("an error that only resembles a key's first line is shown whole", async () => {
+  assert.match(await refusal(["restore", "--", "--- BEGIN notes.jsonl"]), /--- BEGIN notes\.jsonl.*does not exist/);
+});
+
 test("a mistyped flag is shown without its value", async () => {
   const flag = "--pasword=it's\nhunter2";
   for (const message of [

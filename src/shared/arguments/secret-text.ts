@@ -19,7 +19,8 @@ export function hideKeyText(text: string): string {
 /** Ends a message where a key or certificate starts. Its end cannot be found once it is quoted, wrapped or shortened. */
 export function cutAtKeyText(message: string): string {
   const at = message.search(KEY_TEXT);
-  if (at === -1) return message;
+  // A line such as `--- END` is no key unless base64 follows.
+  if (at === -1 || !/[A-Za-z\d+/]{40}/.test(message.slice(at))) return message;
   const start = message.slice(0, at).replace(/["']?(?:-+|LS)?$/, "");
   return `${start.trimEnd()} ${HIDDEN_KEY}: save it to a file, and give that file's path`.trimStart();
 }
