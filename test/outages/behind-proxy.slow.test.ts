@@ -132,3 +132,27 @@ for (const [title, fault] of [
     expect(/^done/);
   });
 }
+
+const refusal = (http) => failureOf(GrpcStatus.unavailable, `received HTTP status ${http}`, "proxy");
+for (const [check, request, isOutage] of [
+  [503, "slow", false],
+  [503, 503, true],
+  [503, 504, true],
+  [502, "slow", true],
+  [504, "slow", true],
+] as const) {
+  test(`a health check's ${check} is ${isOutage ? "an" : "no"} outage if requests are ${request}`, async (t) => {
+    const { cluster, proxy, connect } = await setUp(t);
+    const q = await connect();
+    proxy.fault = (method) => {
+      if (method === livenessProbe) return refusal(check);
+      return request === "slow" ? Infinity : refusal(request);
+    };
+    const expect = start(q, SUBMIT, "n");
+    await cluster.advance(90_000);
+    expect(isOutage ? TIMED_OUT : /^pending/);
+    proxy.fault = null;
+    await cluster.advance(15_000);
+    expect(isOutage ? TIMED_OUT : /^done/);
+  });
+}

@@ -48,9 +48,13 @@ export class CallFailure extends QuorateError {
 
 /** A response that a proxy generated, such as an HTTP 404. It has the code of the gRPC status that it maps to. */
 export class ProxyRefusal extends CallFailure {
-  constructor(status: number, message: string) {
+  /** Undefined if the proxy sent a gRPC response. */
+  readonly httpStatus: number | undefined;
+
+  constructor(status: number, message: string, httpStatus?: number) {
     const { code, status: known, retryable } = remoteError(status, "");
     super(code, known, message, { retryable, mayHaveArrived: true });
+    this.httpStatus = httpStatus;
   }
 }
 

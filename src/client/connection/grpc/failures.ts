@@ -16,7 +16,7 @@ const GO_CONTEXT_ERROR = /^context (deadline exceeded|canceled)$/;
  * Matches the texts that no member sends: those of a response that is not gRPC, and those of the gRPC responses with
  * which Envoy reports a missing route or a denial.
  */
-const FROM_PROXY = /^(received HTTP status |RBAC: access denied|$)/;
+const FROM_PROXY = /^(?:received HTTP status (\d+)|RBAC: access denied|$)/;
 
 /** Converts a member's error status to a failure. `endpoint` is used only in the error message. */
 export function failureOf(status: number, text: string, endpoint: string): CallFailure {
@@ -31,7 +31,9 @@ export function failureOf(status: number, text: string, endpoint: string): CallF
   if (/^(etcdserver|quorate|auth): /.test(text)) return CallFailure.answered(status, text);
   if (status === GrpcStatus.deadlineExceeded) return deadlineExceeded(endpoint, true);
   const message = `${endpoint}: ${text === "" ? `status ${status} with no message` : text}`;
-  return FROM_PROXY.test(text) ? new ProxyRefusal(status, message) : CallFailure.answered(status, message);
+  const refusal = FROM_PROXY.exec(text);
+  if (refusal === null) return CallFailure.answered(status, message);
+  return new ProxyRefusal(status, message, refusal[1] === undefined ? undefined : Number(refusal[1]));
 }
 
 /**

@@ -45,10 +45,14 @@ function lacksHealthService(error: unknown): boolean {
   return error instanceof CallFailure && !(error instanceof ProxyRefusal) && error.status === GrpcStatus.unimplemented;
 }
 
-/** A proxy that forwards requests, but has no route for the health check, shows nothing about the member. */
+/**
+ * A proxy that forwards requests, but has no route for the health check, shows nothing about the member. HAProxy
+ * reports a missing route with 503. A 502 or 504 means that the proxy has a route, and the member did not respond.
+ */
 function isOnlyCheckRefused(check: unknown, attempt: CallFailure): boolean {
   const refusal = refusalOf(check);
-  return refusal !== undefined && refusal.status !== GrpcStatus.unavailable && refusalOf(attempt) === undefined;
+  if (refusal === undefined || refusalOf(attempt) !== undefined) return false;
+  return refusal.status !== GrpcStatus.unavailable || refusal.httpStatus === 503;
 }
 
 function refusalOf(error: unknown): ProxyRefusal | undefined {
