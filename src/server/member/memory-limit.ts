@@ -40,9 +40,19 @@ function oldSpaceBytes(flags: readonly string[]): number {
   const { getHeapStatistics } = process.getBuiltinModule("node:v8");
   const { resourceLimits } = process.getBuiltinModule("node:worker_threads");
   const both = getHeapStatistics().heap_size_limit;
-  const chosenMib = Number([...flags.join(" ").matchAll(/--max[-_]old[-_]space[-_]size=(\d+)/g)].at(-1)?.[1] ?? 0);
+  const chosenMib = chosenOldSpaceMib(flags.join(" ").replaceAll('"', ""));
   if (chosenMib > 0) return Math.min(both, chosenMib * MIB);
   return Math.max(both / 4, both - (resourceLimits.maxYoungGenerationSizeMb ?? 0) * MIB);
+}
+
+/** Returns the size that the flags give the old generation, or 0. As in Node, a percentage overrides a size in any order. */
+function chosenOldSpaceMib(flags: string): number {
+  const last = (pattern: RegExp): number => Number([...flags.matchAll(pattern)].at(-1)?.[1] ?? 0);
+  const percentage = last(/--max[-_]old[-_]space[-_]size[-_]percentage(?:=|\s+)(\S+)/g);
+  if (!(percentage > 0)) return last(/--max[-_]old[-_]space[-_]size=(\d+)/g);
+  // Node's base is not `totalMemory()`, which also considers the ancestors of the cgroup.
+  const base = Math.min(totalmem(), process.constrainedMemory() || Number.POSITIVE_INFINITY);
+  return Math.floor((Math.floor(base / MIB) * percentage) / 100);
 }
 
 /**
