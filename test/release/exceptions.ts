@@ -24,6 +24,16 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    corrected:
+      "With a history budget or retention, history filled the memory and a nearly empty store refused every write. " +
+      "It is now compacted early. The current tests assert that a setting of 0 still turns that off.",
+    tests: {
+      "b6b928b:src/cli/serve/early-compaction.test.ts": [
+        "an explicit budget or retention turns early compaction off, even at its default value",
+      ],
+    },
+  },
+  {
     unpromised: "The tests check text in the release's own checkout, which lacks an option and a warning of 0.8.",
     tests: {
       "80ea05e:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],

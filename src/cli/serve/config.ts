@@ -56,11 +56,12 @@ export function serveConfig(settings: Settings, report: Report = failFast, hasDa
     snapshotCatchupEntries: read.integer("snapshot-catchup-entries"),
     quotaBackendBytes: read.integer("quota-backend-bytes"),
     hasDefaultQuota: !read.has("quota-backend-bytes"),
-    // Either setting turns early compaction off, even if it is 0.
+    // With a quota, either setting limits early compaction (`memoryGuardOptions`).
     ...(read.has("history-budget-bytes") || read.has("auto-compaction-retention")
       ? { historyBudgetBytes: read.integer("history-budget-bytes") }
       : {}),
     autoCompaction: autoCompaction(read),
+    ...(hasZeroRetention(read) ? { hasZeroRetention: true } : {}),
     maxRequestBytes: read.integer("max-request-bytes"),
     maxTxnOps: read.integer("max-txn-ops"),
     maxConcurrentStreams: read.integer("max-concurrent-streams"),
@@ -117,6 +118,12 @@ function phase2Quorum(read: SettingReader): number {
 
 const HOUR_MS = 3_600_000;
 const MAX_RETENTION_MS = 10 * 365 * 24 * HOUR_MS;
+
+function hasZeroRetention(read: SettingReader): boolean {
+  const flag = "auto-compaction-retention";
+  const { text } = read.setting(flag);
+  return read.has(flag) && (/^\+?0+$/.test(text) || parseDuration(text) === 0);
+}
 
 function autoCompaction(read: SettingReader): AutoCompaction {
   const flag = "auto-compaction-retention";

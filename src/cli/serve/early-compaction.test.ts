@@ -11,15 +11,32 @@ test("a member without history settings compacts early", () => {
   assert.partialDeepStrictEqual(guard, { mayCompact: true, heapBytes: 60 * MIB, totalBytes: 64 * MIB });
 });
 
-test("an explicit budget or retention turns early compaction off, even at its default value", () => {
-  for (const [name, text] of [
-    ["history-budget-bytes", "0"],
-    ["history-budget-bytes", String(256 * MIB)],
-    ["auto-compaction-retention", "0"],
-    ["auto-compaction-retention", "5m"],
-  ] as const) {
-    const config = serveConfig(new Map([[name, { text, source: `--${name}` }]]));
-    assert.equal(memoryGuardOptions(config, TUNING)?.mayCompact, false, `${name}=${text}`);
-  }
-  assert.equal(memoryGuardOptions({ autoCompaction: { mode: "revision", retention: 9 } }, TUNING)?.mayCompact, false);
+for (const [flags, mayCompact, mayCompactForDeletions] of [
+  ["history-budget-bytes=268435456", true, true],
+  ["auto-compaction-retention=5m", true, true],
+  ["auto-compaction-mode=revision auto-compaction-retention=9", true, true],
+  ["history-budget-bytes=0", false, false],
+  ["history-budget-bytes=0 auto-compaction-retention=5m", false, false],
+  ["auto-compaction-retention=0", false, false],
+  ["auto-compaction-retention=0s history-budget-bytes=1000000", false, false],
+  ["quota-backend-bytes=1000000", true, true],
+  ["quota-backend-bytes=1000000 auto-compaction-retention=5m", false, true],
+  ["quota-backend-bytes=1000000 history-budget-bytes=1000000", false, true],
+  ["quota-backend-bytes=1000000 history-budget-bytes=0", false, false],
+] as const) {
+  test(`early compaction with ${flags}`, () => {
+    const settings = flags.split(" ").map((flag) => {
+      const [name = "", text = ""] = flag.split("=");
+      return [name, { text, source: `--${name}` }] as const;
+    });
+    const config = serveConfig(new Map(settings));
+    const options = config.hasDefaultQuota === true ? { ...config, quotaBackendBytes: 0 } : config;
+    assert.partialDeepStrictEqual(memoryGuardOptions(options, TUNING), { mayCompact, mayCompactForDeletions });
+  });
+}
+
+test("a quota that start() has chosen does not count as configured", () => {
+  const limits = { quotaBackendBytes: 30 * MIB, historyBudgetBytes: 256 * MIB };
+  const guard = memoryGuardOptions(limits, { ...TUNING, hasFittedQuota: true });
+  assert.partialDeepStrictEqual(guard, { mayCompact: true, limitsData: false });
 });

@@ -86,12 +86,14 @@ export interface MemberOptions {
   readonly quotaBackendBytes?: number;
   /**
    * Bytes of history kept for reads and watches at old revisions. 0 means unlimited. Default: 256 MiB, which `start()`
-   * reduces to fit the available memory. Without this option and a retention, `startMember()` also compacts when
-   * memory is about to run out.
+   * reduces to fit the available memory. A member also compacts when its memory is about to run out, unless this is 0,
+   * or a quota is set together with this option or a retention.
    */
   readonly historyBudgetBytes?: number;
   /** Compaction by age or revision count, in addition to the history budget. Default: off. */
   readonly autoCompaction?: AutoCompaction;
+  /** @internal True for `--auto-compaction-retention=0`, which turns early compaction off. */
+  readonly hasZeroRetention?: boolean;
   /** Maximum size of a client request in bytes. Default: 1.5 MiB. */
   readonly maxRequestBytes?: number;
   /** Maximum number of operations in a transaction. Default: 128. */

@@ -53,6 +53,8 @@ export interface MemberTuning {
   readonly maxStateBytes: number;
   /** Absent if memory is unlimited. */
   readonly memoryCeiling?: MemoryCeiling;
+  /** True if `start()` has chosen the quota, because the user set none. */
+  readonly hasFittedQuota?: boolean;
   /** Bytes charged against the quota for each key, in addition to the key's size. */
   readonly keyReserveBytes: number;
   /** A call times out after this duration plus two election timeouts. */

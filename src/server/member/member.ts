@@ -44,8 +44,14 @@ export async function startMemberWithServer(
   {
     memory = memoryLimits(),
     keyReserveBytes = 0,
+    hasFittedQuota = false,
     disk = new GuardedDisk(),
-  }: { readonly memory?: MemoryLimits; readonly keyReserveBytes?: number; readonly disk?: GuardedDisk } = {},
+  }: {
+    readonly memory?: MemoryLimits;
+    readonly keyReserveBytes?: number;
+    readonly hasFittedQuota?: boolean;
+    readonly disk?: GuardedDisk;
+  } = {},
 ): Promise<RunningMember> {
   if (options.allowOtherFiles !== true) refuseEtcdData(options.dataDir);
   const { logger = nullLogger } = options;
@@ -58,7 +64,7 @@ export async function startMemberWithServer(
       engines,
       openServer: (serverOptions) => openServer({ ...serverOptions, encryption: clients }),
       checksum: frameChecksum,
-      tuning: fitTuning({ ...tuning, keyReserveBytes }, memory, options.maxRequestBytes),
+      tuning: fitTuning({ ...tuning, keyReserveBytes, hasFittedQuota }, memory, options.maxRequestBytes),
     });
   };
   try {

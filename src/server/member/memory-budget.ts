@@ -1,6 +1,6 @@
 /**
- * Fits a member into its memory limits. Local buffers are always scaled down to fit. A configured quota or history
- * budget is left unchanged, because clients must see the same results whichever member leads. `start()` and `quorate
+ * Fits a member into its memory limits. Local buffers are always scaled down to fit. A configured quota is
+ * left unchanged, because clients must see the same results whichever member leads. `start()` and `quorate
  * dev` scale down the default quota and history budget. Other members keep the defaults, and at their memory ceiling
  * they compact early and refuse new data.
  */
@@ -94,13 +94,21 @@ function memoryCeiling({ total, heap }: MemoryLimits): MemoryCeiling {
   };
 }
 
-/** Allows early compaction only if neither a history budget nor a retention is configured. A configured quota replaces the memory limit on data. */
+/**
+ * Allows early compaction unless the budget or the retention is set to 0. A configured quota replaces the memory limit on
+ * data. History then stops no writes, so if it is configured too, it is compacted only for a deletion that needs that.
+ */
 export function memoryGuardOptions(
-  { quotaBackendBytes, historyBudgetBytes, autoCompaction }: DataLimits & Pick<MemberOptions, "autoCompaction">,
-  { memoryCeiling: ceiling }: Partial<MemberTuning>,
+  options: DataLimits & Pick<MemberOptions, "autoCompaction" | "hasZeroRetention">,
+  { memoryCeiling: ceiling, hasFittedQuota = false }: Partial<MemberTuning>,
 ): MemoryGuardOptions | null {
-  const mayCompact = historyBudgetBytes === undefined && (autoCompaction?.mode ?? "off") === "off";
-  return ceiling === undefined ? null : { ...ceiling, mayCompact, limitsData: !quotaBackendBytes };
+  if (ceiling === undefined) return null;
+  const { quotaBackendBytes, historyBudgetBytes, autoCompaction, hasZeroRetention = false } = options;
+  const keepsEverything = historyBudgetBytes === 0 || hasZeroRetention;
+  const hasDefaultHistory = historyBudgetBytes === undefined && (autoCompaction?.mode ?? "off") === "off";
+  const limitsData = !quotaBackendBytes;
+  const mayCompact = !keepsEverything && (limitsData || hasFittedQuota || hasDefaultHistory);
+  return { ...ceiling, mayCompact, mayCompactForDeletions: !keepsEverything, limitsData };
 }
 
 /** Caps each buffer at 1/16 of the limit. The cap is at least 8 MiB, and at least four times `maxRequestBytes`. */

@@ -4,6 +4,7 @@ import type { Input } from "../consensus/engine.ts";
 import { AlarmType } from "../state-machine/alarms.ts";
 import { clusterCommand } from "../state-machine/command.ts";
 import { Compactor } from "./compactor.ts";
+import { DeletionCompactor } from "./deletion-compactor.ts";
 import type { Replica } from "./interface.ts";
 import { LogTrimmer, retainedIndexHandler } from "./log-trimmer.ts";
 import { MemoryAdmission } from "./memory-admission.ts";
@@ -44,8 +45,13 @@ export class Maintenance {
     const memory = memoryGuard?.limitsData === true ? memoryGuard : null;
     this.#compactor = new Compactor({ ...options.compactor, memory }, propose, environment.logger);
     this.#memoryWarnings = memory && new MemoryWarnings(memory, environment.logger);
+    const compactor =
+      memoryGuard && (memoryGuard.mayCompactForDeletions ?? memoryGuard.mayCompact)
+        ? new DeletionCompactor(memoryGuard, environment)
+        : null;
     this.admission =
-      memoryGuard && new MemoryAdmission(memoryGuard, { keyspace: () => replica.keyspace, leaderEpoch, raiseAlarm });
+      memoryGuard &&
+      new MemoryAdmission(memoryGuard, { keyspace: () => replica.keyspace, leaderEpoch, raiseAlarm, compactor });
     this.trimmer = new LogTrimmer(options, rpc, step);
     const { samples } = this.#compactor;
     this.#sampleFetcher = samples === null ? null : new SampleFetcher(samples, options, rpc);

@@ -138,3 +138,92 @@ test("the deletions at a snapshot's compacted revision count as retained once th
   assert.equal(loadSnapshot(bytesOf(image)).keyCount, 1);
   assert.equal(keyspace.pinnedBytes, 0);
 });
+
+test("two large deletions that each fit are not admitted together", async () => {
+  const cluster = await clusterWith(() => ({ ...LIMITS, heapBytes: 4.5e6 }));
+  assert.equal(await fill(cluster), 14_000);
+  const together = [cluster.propose(2n, deletion(0, 7_000)), cluster.propose(2n, deletion(7_000, 14_000))];
+  await cluster.timeline.run(500, () => false);
+  assert.match(together.map(([result]) => outcome(result)).join(), /^ok,nothing was deleted/);
+});
+
+const overwrite = (): Command => put("status", "x".repeat(20_000));
+
+/** The keys take 2.3 MB and the history 3 MB of a ceiling of 6 MB. Deleting all keys needs 2.5 MB. */
+async function clusterWithHistory(options: Partial<MemoryGuardOptions> = {}): Promise<TestCluster> {
+  const cluster = await clusterWith(() => ({ ...LIMITS, heapBytes: 6e6, ...options }));
+  await fill(cluster);
+  for (let n = 0; n < 150; n++) await cluster.run(1n, overwrite());
+  assert.equal(cluster.replica(1n).keyspace.compactRevision, -1);
+  return cluster;
+}
+
+for (const [member, role] of [
+  [1n, "the leader"],
+  [2n, "a follower"],
+] as const) {
+  test(`a deletion through ${role} succeeds after a compaction, amid writes through every member`, async () => {
+    const cluster = await clusterWithHistory();
+    const results = [cluster.propose(3n, overwrite()), cluster.propose(member, deletion(0, 14_000))];
+    for (let round = 0; round < 100; round++) {
+      for (const { id } of cluster.up) results.push(cluster.propose(id, overwrite()));
+      await cluster.timeline.run(1, () => false);
+    }
+    await cluster.timeline.run(2_000, () => false);
+    assert.deepEqual(new Set(results.map(([result]) => result?.type)), new Set(["put", "deleteRange"]));
+    for (const { id } of cluster.up) assert.equal(cluster.replica(id).keyspace.keyCount, 1);
+  });
+}
+
+test("a deletion keeps the newest history that fits, also where only deletions may compact", async () => {
+  const cluster = await clusterWithHistory({ limitsData: false, mayCompact: false, mayCompactForDeletions: true });
+  const { type, revision } = await cluster.run(2n, deletion(0, 14_000));
+  assert.equal(type, "deleteRange");
+  // About 68 overwrites fit.
+  const kept = revision - cluster.replica(1n).keyspace.compactRevision;
+  assert.ok(kept > 45 && kept < 70, `${kept} revisions`);
+});
+
+for (const [reason, options] of [
+  ["all history must be kept", { mayCompact: false }],
+  ["it cannot fit", { heapBytes: 4e6, limitsData: false, mayCompact: false, mayCompactForDeletions: true }],
+] as const) {
+  test(`a deletion is refused and drops no history if ${reason}`, async () => {
+    const cluster = await clusterWithHistory(options);
+    assert.match(outcome(await cluster.run(2n, deletion(0, 14_000))), /nothing was deleted/);
+    assert.equal(cluster.replica(1n).keyspace.compactRevision, -1);
+  });
+}
+
+test("a deletion compacts past the tombstones of an ended lease", async () => {
+  const cluster = await clusterWith(() => ({ ...LIMITS, heapBytes: 6e6 }));
+  await fill(cluster);
+  await cluster.run(1n, { type: "leaseGrant", id: 1n, ttl: 600 });
+  for (let keys = 20_000; keys < 29_000; keys += 1_000) await cluster.run(1n, thousandPuts(keys, 1n));
+  const { revision } = await cluster.run(1n, { type: "leaseRevoke", id: 1n });
+  await cluster.run(1n, { type: "compact", revision });
+  await cluster.run(1n, put("k", "v"));
+  assert.equal((await cluster.run(2n, deletion(0, 14_000))).type, "deleteRange");
+  assert.equal(cluster.replica(1n).keyspace.compactRevision, revision + 1);
+});
+
+test("a deletion that waits for a compaction is applied once if the leadership moves", async () => {
+  const cluster = await clusterWithHistory();
+  const results = [cluster.propose(1n, deletion(0, 14_000)), cluster.propose(3n, overwrite())];
+  const { revision } = cluster.replica(1n).keyspace;
+  await cluster.timeline.run(1, () => false);
+  await cluster.settle(cluster.replica(1n).transferLeadership(2n));
+  await cluster.timeline.run(2_000, () => false);
+  assert.equal(results.map(([result]) => result?.type).join(), "deleteRange,put");
+  assert.equal(cluster.replica(1n).keyspace.revision, revision + 2);
+});
+
+test("a leader that may compact ends the alarm that history caused", async () => {
+  const cluster = await clusterWith((id) => ({ ...LIMITS, mayCompact: id !== 1n }));
+  for (let n = 0; n < 110; n++) await cluster.run(1n, overwrite());
+  assert.match(outcome(await cluster.run(2n, overwrite())), /space exceeded/);
+  await cluster.settle(cluster.replica(1n).transferLeadership(2n));
+  await cluster.timeline.run(200, () => false);
+  for (let n = 0; n < 110; n++) assert.equal((await cluster.run(1n, overwrite())).type, "put");
+  assert.ok(cluster.replica(1n).keyspace.historyBytes > 0.7 * LIMITS.heapBytes);
+});

@@ -1,5 +1,5 @@
 /**
- * Compacts history before it exhausts this member's memory, unless a history budget or retention was configured. A
+ * Compacts history before it exhausts this member's memory, unless the configuration forbids that. A
  * follower sends a request to the leader, whose own configuration can refuse it. Leaders of 0.6 and earlier do not
  * respond.
  */
@@ -19,12 +19,26 @@ export interface MemoryCeiling {
 export interface MemoryGuardOptions extends MemoryCeiling {
   /** If false, the member only warns. */
   readonly mayCompact: boolean;
+  /** If true, the leader compacts history that would make it refuse a deletion. Default: `mayCompact`. */
+  readonly mayCompactForDeletions?: boolean;
   /** If true, the member warns as its memory fills, and refuses new data while it leads and its memory is full. */
   readonly limitsData?: boolean;
 }
 
 const RETRY_MS = 100;
-const WARNING_INTERVAL_MS = 60_000;
+export const WARNING_INTERVAL_MS = 60_000;
+/** An early compaction keeps this fraction of the history that fits, so that the heap does not stay at its ceiling. */
+const KEPT_SHARE = 3 / 4;
+
+/** Returns the revision of a compaction that frees about `excessBytes` and some headroom, or null without history. */
+export function revisionFreeing(keyspace: Keyspace, excessBytes: number): number | null {
+  const { historyBytes } = keyspace;
+  // The estimates of heap and history differ, so a large excess is removed in several steps.
+  return keyspace.compactionTarget(
+    0,
+    Math.floor(Math.max(historyBytes / 2, (historyBytes - excessBytes) * KEPT_SHARE)),
+  );
+}
 
 export class MemoryGuard {
   readonly #options: MemoryGuardOptions;
@@ -43,9 +57,11 @@ export class MemoryGuard {
   tick(now: number, keyspace: Keyspace): void {
     const { heapBytes, totalBytes, minHistoryBytes, mayCompact } = this.#options;
     const { liveBytes, historyBytes } = keyspace;
-    if (keyspace.heapBytes <= heapBytes && liveBytes + historyBytes <= totalBytes) return;
+    const excessBytes = Math.max(keyspace.heapBytes - heapBytes, liveBytes + historyBytes - totalBytes);
+    if (excessBytes <= 0) return;
     if (this.#requestedRevision > keyspace.compactRevision && now < this.#retryAt) return;
-    const revision = keyspace.compactionTarget(minHistoryBytes, historyBytes / 2) ?? this.#pastDeletions(keyspace);
+    const revision =
+      historyBytes > minHistoryBytes ? revisionFreeing(keyspace, excessBytes) : this.#pastDeletions(keyspace);
     if (revision === null) return;
     this.#requestedRevision = revision;
     this.#retryAt = now + RETRY_MS;
@@ -54,7 +70,7 @@ export class MemoryGuard {
     if (now < this.#warnAt) return;
     this.#warnAt = now + WARNING_INTERVAL_MS;
     const action = mayCompact
-      ? `so it requests an early compaction to revision ${revision}`
+      ? `so it requests an early compaction to revision ${revision}, whatever the history budget or retention`
       : "and the configured history budget or retention keeps them";
     this.#logger.warn(
       { liveBytes, historyBytes },

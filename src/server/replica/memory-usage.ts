@@ -2,8 +2,8 @@
  * The limits that follow from a member's memory ceiling, from the lowest:
  *
  *     live data limit   new data is refused; leaves space for the history that is never compacted early
- *     ceiling           history is compacted early, or new data is refused if the history is configured to stay
- *     deletion limit    deletions are refused
+ *     ceiling           history is compacted early, or new data is refused if all history must be kept
+ *     deletion limit    deletions wait for a compaction, and are refused if that cannot free enough
  */
 import type { Logger } from "../../environment.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";

@@ -9,6 +9,7 @@ import type { QuorateError } from "../../errors.ts";
 import { PendingMap } from "../../shared/collections/pending-map.ts";
 import type { Input, Refusal, Status } from "../consensus/engine.ts";
 import { FrameKind, type Transport } from "../peers/transport.ts";
+import { clusterCommand } from "../state-machine/command.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import { type BatchId, batchWeight, commandCount, encodeBatch } from "./batch.ts";
 import { type Backlog, CommitDelay, isFullRound } from "./commit-delay.ts";
@@ -35,6 +36,18 @@ interface QueuedForward {
 }
 
 type SubmittedBatch = { readonly type: "own"; readonly sequence: number } | QueuedForward;
+
+/** A batch that the leader has not passed to its engine yet. */
+interface HeldBatch {
+  readonly epoch: number;
+  readonly data: Uint8Array;
+  readonly submitted: SubmittedBatch;
+  /** From this time on, the batch no longer waits for memory. */
+  readonly deadline: number;
+}
+
+/** The sequence number of the compactions that precede a held batch. No caller waits for them. */
+const UNTRACKED_SEQUENCE = 0;
 
 export interface ProposerPorts {
   readonly nextId: () => number;
@@ -66,6 +79,8 @@ export class Proposer {
   readonly #clock: Clock;
   readonly #timeoutMs: number;
   readonly #submitted = new PendingMap<SubmittedBatch>();
+  /** A batch that waits for the memory to delete keys, and the batches that were submitted after it. */
+  #held: HeldBatch[] = [];
   #notBefore = 0;
   /** True if commands wait until an entry is applied, because they might not fit into memory. */
   #waitsForMemory = false;
@@ -93,7 +108,7 @@ export class Proposer {
 
   /** True while a command has no result, or a forwarded batch is not in the log. */
   get hasWork(): boolean {
-    return this.pending > 0 || this.#forwarded.length > 0;
+    return this.pending > 0 || this.#forwarded.length > 0 || this.#held.length > 0;
   }
 
   /**
@@ -122,6 +137,8 @@ export class Proposer {
     this.#hint.update(status, this.#ports.watchers(), now);
     this.#proposals.refuseOutdated(epoch, revision);
     if (leader === 0n || now < this.#notBefore) return;
+    this.#submitHeld();
+    if (this.#held.length > 0) return;
     const allowance =
       role === "leader" ? Math.min(maxBytes, this.#ports.admission()?.allowance() ?? maxBytes) : maxBytes;
     this.#waitsForMemory = allowance < maxBytes;
@@ -172,6 +189,13 @@ export class Proposer {
     this.#submitted.delete(id);
     this.#ports.admission()?.refused(id);
     this.#notBefore = now + PROPOSE_RETRY_MS;
+    this.#requeue(submitted, reason);
+    // The held batches must not overtake the refused one.
+    for (const held of this.#held.splice(0)) this.#requeue(held.submitted, reason);
+    return true;
+  }
+
+  #requeue(submitted: SubmittedBatch, reason: Refusal): void {
     if (submitted.type === "own") this.#proposals.requeue(submitted.sequence);
     // A forwarded batch returns to its position in the queue, so that a later batch from the same member cannot
     // overtake it. If the epoch has ended, it is dropped instead, and the member that forwarded it proposes it again.
@@ -179,7 +203,6 @@ export class Proposer {
       const later = this.#forwarded.findIndex(({ order }) => order > submitted.order);
       this.#forwarded.splice(later < 0 ? this.#forwarded.length : later, 0, submitted);
     }
-    return true;
   }
 
   /** Returns true if this member proposed the batch since it last started. */
@@ -194,7 +217,8 @@ export class Proposer {
 
   epochApplied(epoch: number): void {
     this.#proposals.epochApplied(epoch);
-    if (this.#waitsForMemory && (this.#proposals.hasWaiting || this.#forwarded.length > 0)) this.#ports.wake();
+    const hasWaiting = this.#proposals.hasWaiting || this.#forwarded.length > 0;
+    if ((this.#waitsForMemory && hasWaiting) || this.#held.length > 0) this.#ports.wake();
   }
 
   outcomeLost(revision: number): void {
@@ -205,6 +229,7 @@ export class Proposer {
     this.#notBefore = 0;
     if (role === "leader") return;
     this.#forwarded = [];
+    this.#held = [];
     this.#delay.reset();
   }
 
@@ -246,9 +271,33 @@ export class Proposer {
   }
 
   #propose(epoch: number, data: Uint8Array, submitted: SubmittedBatch): void {
-    const id = this.#ports.nextId();
-    this.#submitted.set(id, submitted);
-    this.#ports.step({ type: "propose", id, epoch, data: this.#ports.admission()?.admit(id, data) ?? data });
+    // Every other write waits behind a held batch, and must still have the time to commit.
+    this.#held.push({ epoch, data, submitted, deadline: this.#clock.now() + this.#timeoutMs / 2 });
+    if (this.#held.length === 1) this.#submitHeld();
+  }
+
+  /** Passes the held batches to the engine in order, until one has to wait. */
+  #submitHeld(): void {
+    for (let held = this.#held[0]; held !== undefined; held = this.#held[0]) {
+      const { epoch, data, submitted, deadline } = held;
+      const id = this.#ports.nextId();
+      const admission = this.#ports.admission()?.admit(id, data, this.#clock.now() < deadline);
+      if (admission?.type === "wait") return;
+      if (admission?.type === "compact") {
+        const command = clusterCommand({ type: "compact", revision: admission.revision });
+        this.#submitted.set(id, { type: "own", sequence: UNTRACKED_SEQUENCE });
+        this.#ports.step({
+          type: "propose",
+          id,
+          epoch,
+          data: encodeBatch(this.#batchId(UNTRACKED_SEQUENCE), [command]),
+        });
+        return;
+      }
+      this.#held.shift();
+      this.#submitted.set(id, submitted);
+      this.#ports.step({ type: "propose", id, epoch, data: admission?.batch ?? data });
+    }
   }
 
   #batchId(sequence: number): BatchId {

@@ -87,6 +87,7 @@ export const EMBEDDED_MEMBER: Spec<MemberOptions> = {
   quotaBackendBytes: is.integer(0, 64 * GIB),
   historyBudgetBytes: is.integer(0, 64 * GIB),
   autoCompaction: compaction,
+  hasZeroRetention: is.exactBoolean,
   maxRequestBytes: is.integer(1024, 10 * MIB),
   maxTxnOps: is.integer(1, 10_000),
   maxConcurrentStreams: is.integer(1, 2 ** 32 - 1),

@@ -77,7 +77,7 @@ async function start(): Promise<RunningMember> {
           return new PortServer({ ...table, port: calls, clock: serverOptions.environment.clock });
         },
       }),
-    { memory, disk, keyReserveBytes: keyReserveBytes(options, memory) },
+    { memory, disk, keyReserveBytes: keyReserveBytes(options, memory), hasFittedQuota: !options.quotaBackendBytes },
   );
   const { voters, learners } = member.replica.status().engine.membership;
   const members = voters.length + learners.length;
