@@ -13,6 +13,8 @@ interface Request {
   readonly participant: string;
   readonly transaction: TransactionName;
   readonly command: "COMMIT" | "ROLLBACK";
+  /** True if the branch is known to have voted yes. */
+  readonly hasVoted: boolean;
 }
 
 /** After `done` and `missing`, the branch is gone from the synchronous standbys too. */
@@ -24,7 +26,9 @@ export async function tryFinish(session: PostgresSession, request: Request, ctx:
   try {
     let result = await ctx.race(send(session, request));
     if (result === "missing" || (result === "done" && session.mayMissCancelledWait)) {
-      const rows = await ctx.race(readReplicated(session, isPrepared(transaction, participant), ctx));
+      // A branch is `done` only once, and none votes while the standby is down, so these waits cannot accumulate.
+      const skipsQueue = result === "done" && request.hasVoted;
+      const rows = await ctx.race(readReplicated(session, isPrepared(transaction, participant), ctx, { skipsQueue }));
       if (rows.length > 0) result = "retry";
     }
     session.release();

@@ -331,9 +331,9 @@ class PostgresDatabase
   ): Promise<void> {
     checkTransactionName(transaction);
     const ctx = this.beginCall(`${this.name}: ${command.toLowerCase()} ${transaction}`, call);
-    const request = { participant: this.name, transaction, command };
     try {
       const held = await this.#pinned.take(transaction, ctx);
+      const request = { participant: this.name, transaction, command, hasVoted: command === "COMMIT" || held !== null };
       let result = held === null ? "retry" : await tryFinish(held, request, ctx);
       while (result === "retry") {
         result = await tryFinish(await this.open(ctx), request, ctx);

@@ -49,7 +49,8 @@ export function recordSession(session: Queryable, ctx: OperationContext): Record
       return results.slice(BEGIN.length, -1).map(({ rowCount }) => rowCount ?? 0);
     },
     async read(condition) {
-      const [row] = await readReplicated(session, `SELECT record FROM ${TABLE} WHERE ${condition}`, ctx, [DURABLE]);
+      const query = `SELECT record FROM ${TABLE} WHERE ${condition}`;
+      const [row] = await readReplicated(session, query, ctx, { settings: [DURABLE] });
       return row === undefined ? null : String(row["record"]);
     },
   };

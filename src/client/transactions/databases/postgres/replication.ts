@@ -28,38 +28,63 @@ export interface Queryable {
   results(text: string): Promise<readonly PostgresResult[]>;
 }
 
+/** The keys of the advisory lock, which spell "quor" and "sync". */
+const KEYS = "1903521650, 1937337955";
+/** A session whose commits do not wait needs no lock. */
+const IF_WAITING = "WHERE current_setting('synchronous_commit') NOT IN ('local', 'off')";
+
 /**
- * A backend that waits for a standby does not notice that its client has left. With this lock only one waits, and the
- * others time out, so retries cannot use up the server's connections. The keys spell "quor" and "sync".
- * A session whose commits do not wait needs no lock.
+ * A backend that waits for a standby does not notice that its client has left, so retries could use up the server's
+ * connections. The first read therefore holds a lock during its wait. Later ones queue until that wait ends, and then
+ * proceed together. If the standby is down, they time out in the queue.
+ *
+ * They give up the shared lock at once, so that the next read can take the exclusive one.
  */
-const LOCK =
-  "SELECT pg_advisory_xact_lock(1903521650, 1937337955) WHERE current_setting('synchronous_commit') NOT IN ('local', 'off')";
+const QUEUE = [
+  `SELECT pg_try_advisory_xact_lock(${KEYS}) ${IF_WAITING}`,
+  "SAVEPOINT queue",
+  `SELECT pg_advisory_xact_lock_shared(${KEYS}) ${IF_WAITING}`,
+  "ROLLBACK TO queue",
+  "RELEASE queue",
+];
+const MAY_QUEUE = `has_function_privilege('pg_try_advisory_xact_lock(int, int)', 'EXECUTE')
+  AND has_function_privilege('pg_advisory_xact_lock_shared(int, int)', 'EXECUTE')`;
+/** Replaces `QUEUE` for a user who may not call its functions. Reads then proceed one at a time. */
+const LOCK = [`SELECT pg_advisory_xact_lock(${KEYS}) ${IF_WAITING}`];
 
 /** A commit waits only if it has written WAL. This write needs no table, and logical decoding reports no change. */
 const WRITE = "SELECT lo_unlink(lo_create(0))";
 
+interface ReadOptions {
+  /** Statements that run first in the read's transaction. */
+  readonly settings?: readonly string[];
+  /** Only for reads whose number cannot grow while the standby is down. */
+  readonly skipsQueue?: boolean;
+}
+
 /**
  * Returns the rows of a query once the synchronous standbys have what it saw. The query and the write are in one
  * transaction, so they reach the same server even behind a pooler. After a failure the session must be destroyed.
- * @param settings statements that run first in that transaction
  */
 export async function readReplicated(
   session: Queryable,
   query: string,
   ctx: OperationContext,
-  settings: readonly string[] = [],
+  { settings = [], skipsQueue = false }: ReadOptions = {},
 ): Promise<PostgresResult["rows"]> {
-  const [read, standbys] = await session.results(`${query}; SELECT 1 WHERE ${HAS_STANDBYS}`);
+  const [read, standbys] = await session.results(
+    `${query}; SELECT (${MAY_QUEUE})::text AS "mayQueue" WHERE ${HAS_STANDBYS}`,
+  );
   const { rows } = read as PostgresResult;
   if (standbys?.rows.length === 0) return rows;
+  const queue = String(standbys?.rows[0]?.["mayQueue"]) === "true" ? QUEUE : LOCK;
   const before = [
     "BEGIN ISOLATION LEVEL READ COMMITTED READ WRITE",
     `SET LOCAL statement_timeout = ${timeoutSetting(ctx.remainingMs)}`,
     "SET LOCAL lock_timeout = 0",
     SHOW_WARNINGS,
     ...settings,
-    LOCK,
+    ...(skipsQueue ? [] : queue),
   ];
   try {
     const results = await session.results([...before, query, WRITE, "COMMIT"].join("; "));
