@@ -8,6 +8,7 @@ import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
+import { kvParticipants } from "./scenarios/kv-participant.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
 import { limitedRetries } from "./scenarios/limited-retries.ts";
@@ -43,6 +44,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "ended-backoff": endedBackoff,
   "failing-steps": failingSteps,
   "kept-steps": keptSteps,
+  ...kvParticipants,
   "late-outcome": lateOutcome,
   partitions,
   replicas,

@@ -34,13 +34,6 @@ export const EXCEPTIONS: readonly Exception[] = [
     },
   },
   {
-    unpromised: "The tests check text in the release's own checkout, which lacks an option and a warning of 0.8.",
-    tests: {
-      "80ea05e:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
-      "80ea05e:test/arguments/default-comments.test.ts": [/^the doc comments of keepLeading\.retryOnOutage /],
-    },
-  },
-  {
     conflict:
       "0.6 limited calls after one slow response, and every burst to a lock backend, which failed calls that 0.5 " +
       "completed. The limit now needs evidence of a queue. The current tests give it that, and assert the same.",

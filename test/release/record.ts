@@ -12,7 +12,7 @@ import { cpSync, existsSync, globSync, mkdirSync, writeFileSync } from "node:fs"
 import { join, resolve } from "node:path";
 import type { Pool } from "pg";
 import type { Quorate } from "../../src/index.ts";
-import { quorate } from "../e2e/command.ts";
+import { quorate, RunningCommand } from "../e2e/command.ts";
 import { PostgresServer } from "../support/postgres-server.ts";
 import { type Contents, READER, ROOT, type Run, readHistory, readKeys, SCENARIOS } from "./contents.ts";
 import { crashWithInboxRows, dump } from "./postgres.ts";
@@ -24,6 +24,8 @@ import { recordSurface } from "./surface.ts";
 
 /** The session TTL is short, because the tests that open a fixture wait for the crashed client's claims to expire. */
 const CLIENT = { sessionTtlMs: 4_000 };
+/** Makes the verification of a move last long enough to be interrupted. */
+const PADDING_KEYS = 500;
 
 const [commit = "", given] = process.argv.slice(2);
 if (!/^[0-9a-f]{7,40}$/.test(commit) || existsSync(join(FIXTURES, commit))) {
@@ -50,6 +52,9 @@ await recordEmbedded();
 await recordPostgres();
 await recordSealedDirectory();
 await recordSealedSchema();
+await recordInterruptedMoveToMember();
+await recordInterruptedMoveToSchema();
+await recordInterruptedMoveToDirectory();
 await recordMigrations();
 await recordSaved("backup", ["backup"], "backup.jsonl");
 await recordSaved("snapshot-file", ["snapshot", "save"], "snapshot.db");
@@ -128,11 +133,59 @@ async function recordSealedSchema(): Promise<void> {
   pack("sealed-postgres", directory, contents);
 }
 
-/** Leaves a few unfinished workflows in a store, and seals it by moving it. */
-async function writeAndMove(q: Quorate, store: string): Promise<Contents> {
+async function recordInterruptedMoveToMember(): Promise<void> {
+  const directory = temporaryDirectory();
+  const source = join(directory, "source");
+  const contents = await writeSource(await api.start({ ...CLIENT, dataDir: source }), "moved", PADDING_KEYS);
+  await using target = await Server.create(join(directory, "target"));
+  await target.start(checkout);
+  await interruptMove(source, target.url);
+  await target.kill();
+  pack("move-to-member", directory, contents);
+}
+
+async function recordInterruptedMoveToSchema(): Promise<void> {
+  const directory = temporaryDirectory();
+  const source = join(directory, "source");
+  const contents = await writeSource(await api.start({ ...CLIENT, dataDir: source }), "moved", PADDING_KEYS);
+  await using stack = new AsyncDisposableStack();
+  const target = stack.adopt(await PostgresServer.start(), (started) => started.stop());
+  await interruptMove(source, target.connectionString);
+  await dump(target, join(directory, "dump.sql"));
+  pack("move-to-postgres", directory, contents);
+}
+
+/** The source is a member, because a seal would name the target's path on this machine. */
+async function recordInterruptedMoveToDirectory(): Promise<void> {
+  const directory = temporaryDirectory();
+  await using source = await Server.create(join(directory, "source"));
+  await source.start(checkout);
+  const contents = await writeSource(await api.connect(source.url, CLIENT), "moved", PADDING_KEYS);
+  await interruptMove(source.url, join(directory, "target"));
+  await source.kill();
+  pack("move-to-directory", directory, contents);
+}
+
+/** Kills a move that has copied every key, before it has verified them. */
+async function interruptMove(from: string, to: string): Promise<void> {
+  const move = new RunningCommand(["move", "--from", from, "--to", to], { bin: join(checkout, "bin", "quorate") });
+  await move.waitForOutput(/verifying/);
+  move.signal("SIGKILL");
+  assert.equal((await move.ended()).signal, "SIGKILL");
+}
+
+/** Leaves a few unfinished workflows in a store, and closes the client. */
+async function writeSource(q: Quorate, prefix: string, paddingKeys = 0): Promise<Contents> {
   const compactedAt = await compact(q);
-  const contents = await readContents(q, await writeScenarios(q, "sealed", undefined, limitedRetries), compactedAt);
+  await Promise.all(Array.from({ length: paddingKeys }, (_, index) => q.kv.put(`padding/${index}`, "")));
+  const contents = await readContents(q, await writeScenarios(q, prefix, undefined, limitedRetries), compactedAt);
   await q.close();
+  return contents;
+}
+
+/** Fills a store, and seals it by moving it. */
+async function writeAndMove(q: Quorate, store: string): Promise<Contents> {
+  const contents = await writeSource(q, "sealed");
   const args = ["move", "--from", store, "--to", join(temporaryDirectory(), "target")];
   const { code, stderr } = await quorate(args, { bin: join(checkout, "bin", "quorate") });
   assert.equal(code, 0, stderr);
