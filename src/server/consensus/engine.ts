@@ -181,6 +181,8 @@ export type Input =
    * postpones timeouts: it confirms no read and extends no lease.
    */
   | { readonly type: "frameProgress"; readonly peer: MemberId; readonly direction: "in" | "out" }
+  /** The peer has stopped waiting for this member's slow frames. This suspends the member's priority. */
+  | { readonly type: "abandoned"; readonly peer: MemberId }
   /** A connection to a peer was established. */
   | { readonly type: "linkUp"; readonly peer: MemberId };
 
@@ -303,6 +305,8 @@ export interface Status {
   readonly role: Role;
   /** The current leader, or 0n if unknown. */
   readonly leader: MemberId;
+  /** The priority that another member has announced as leader. Otherwise 0. */
+  readonly leaderPriority?: number;
   readonly epoch: number;
   readonly commit: number;
   readonly applied: number;

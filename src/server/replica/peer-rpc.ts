@@ -28,6 +28,7 @@ export const Operation = {
   history: 9,
   compactEarly: 10,
   slowLeader: 11,
+  abandoned: 12,
 } as const;
 export type Operation = (typeof Operation)[keyof typeof Operation];
 

@@ -175,9 +175,15 @@ export class GroupReplica implements Replica {
     );
     this.#slowLeader = new SlowLeader(options, () => this.#rpc);
     const handleProbe: RpcHandler = async (args) => this.#slowLeader.handleProbe(args);
+    const handleAbandoned: RpcHandler = async (_args, peer) => step({ type: "abandoned", peer });
     this.#rpc = new PeerRpc(
       options,
-      new Map([...handlers, ...maintenance.handlers, [Operation.slowLeader, handleProbe]]),
+      new Map([
+        ...handlers,
+        ...maintenance.handlers,
+        [Operation.slowLeader, handleProbe],
+        [Operation.abandoned, handleAbandoned],
+      ]),
     );
     const leader = leaderServices(this, options, {
       rpc: this.#rpc,

@@ -5,6 +5,9 @@
  * therefore compares. Once slow frames have arrived for as long as a call may take, it sends a padded probe to the other
  * voters. It ignores the leader's progress if a quorum without the leader is also waiting, and receives the probe much
  * faster. The engine then holds an ordinary election, so safety does not depend on this file.
+ *
+ * A leader with a priority would take the leadership back. It is therefore kept while its writes arrive in time. Otherwise
+ * the follower tells it of the decision, and it suspends its priority (consensus/common/priority-suspension.ts).
  */
 import type { MemberId } from "../../environment.ts";
 import { formatId } from "../consensus/common/format-id.ts";
@@ -36,6 +39,8 @@ interface SlowPeriod {
   probeAt: number;
   backoff: number;
   isAbandoned: boolean;
+  /** Whether the latest comparison found a preferred leader whose writes arrive in time. */
+  isInTime: boolean;
 }
 
 export class SlowLeader {
@@ -60,10 +65,11 @@ export class SlowLeader {
     let period = this.#periodOf(peer, now);
     if (elapsedMs >= this.#electionTimeoutMs) {
       const startedAt = now - this.#electionTimeoutMs;
-      period ??= { peer, startedAt, endsAt: 0, probeAt: startedAt + callTimeoutMs, backoff: 1, isAbandoned: false };
+      const probeAt = startedAt + callTimeoutMs;
+      period ??= { peer, startedAt, endsAt: 0, probeAt, backoff: 1, isAbandoned: false, isInTime: false };
       period.endsAt = now + PERIOD_GAP * this.#electionTimeoutMs;
       this.#period = period;
-      if (now >= period.probeAt) void this.#compare(period, bytes / elapsedMs);
+      if (now >= period.probeAt) void this.#compare(period, bytes / elapsedMs, elapsedMs);
     }
     return period?.isAbandoned !== true;
   }
@@ -89,16 +95,25 @@ export class SlowLeader {
     return last !== null && last.peer !== peer && now < last.at + KEEP_SUCCESSOR_MS;
   }
 
-  async #compare(period: SlowPeriod, bytesPerMs: number): Promise<void> {
+  async #compare(period: SlowPeriod, bytesPerMs: number, elapsedMs: number): Promise<void> {
     const { environment, callTimeoutMs } = this.#options;
     const { clock, logger } = environment;
-    const { peer } = period;
+    const { peer, isInTime: wasInTime } = period;
     period.probeAt = Number.POSITIVE_INFINITY;
-    period.isAbandoned = !this.#isSuccessor(peer, clock.now()) && (await this.#hasFasterQuorum(peer, bytesPerMs));
+    period.isInTime = await this.#isPreferredAndInTime(peer, elapsedMs);
+    period.isAbandoned =
+      !period.isInTime && !this.#isSuccessor(peer, clock.now()) && (await this.#hasFasterQuorum(peer, bytesPerMs));
     const now = clock.now();
-    if (period.isAbandoned) this.#lastAbandoned = { peer, at: now };
+    if (period.isAbandoned) {
+      this.#lastAbandoned = { peer, at: now };
+      // A member of 0.8 does not respond. If the call is lost, the next comparison repeats it.
+      this.#rpc()
+        .call(peer, Operation.abandoned, null, callTimeoutMs)
+        .catch(() => {});
+    }
     period.probeAt = now + period.backoff * callTimeoutMs;
-    period.backoff = period.isAbandoned ? 1 : Math.min(2 * period.backoff, MAX_BACKOFF);
+    period.backoff = period.isAbandoned || period.isInTime ? 1 : Math.min(2 * period.backoff, MAX_BACKOFF);
+    if (wasInTime && period.isInTime) return;
     const slowMs = Math.round(now - period.startedAt);
     const outcome = period.isAbandoned
       ? "a quorum has faster links, so this member allows an election; check that member's network"
@@ -108,6 +123,22 @@ export class SlowLeader {
       `data from member ${formatId(peer)} has been arriving slowly for ${slowMs} ms, ` +
         `at ${bytesPerMs.toFixed(1)} kB/s: ${outcome}`,
     );
+  }
+
+  /**
+   * Whether the leader has a priority, and delivers all that it has queued within the clients' default timeout, counted from
+   * the start of the current frame. Its response waits behind that data, so only the time of arrival matters.
+   */
+  async #isPreferredAndInTime(leader: MemberId, elapsedMs: number): Promise<boolean> {
+    const { engine, callTimeoutMs } = this.#options;
+    const leftMs = callTimeoutMs - 2 * this.#electionTimeoutMs - elapsedMs;
+    if ((engine.status.leaderPriority ?? 0) <= 0 || leftMs <= 0) return false;
+    return await this.#rpc()
+      .call(leader, Operation.slowLeader, null, leftMs)
+      .then(
+        () => true,
+        () => false,
+      );
   }
 
   async #hasFasterQuorum(leader: MemberId, bytesPerMs: number): Promise<boolean> {

@@ -27,7 +27,7 @@ import { type ValidChange, validateChange } from "./reconfiguration.ts";
 import { type BaseLeadership, type EngineState, isOnlyVoter, leaderHint } from "./state.ts";
 import { EngineStatus } from "./status.ts";
 import { StatusTracker } from "./status-tracker.ts";
-import { onTransfer } from "./transfer.ts";
+import { onAbandoned, onTransfer } from "./transfer.ts";
 
 /**
  * Number of recently applied entries that `log.pack` does not yet move to the log's memory arena, because they may not
@@ -183,6 +183,8 @@ export class BaseEngine<S extends EngineState<L>, L extends BaseLeadership, B ex
         return onWatchers(s, input.peer, input.present);
       case "silenceLimit":
         return s.silence.setLimit(input);
+      case "abandoned":
+        return onAbandoned(s, input.peer);
       case "transfer":
         return onTransfer(s, input.id, input.to);
       case "durable":

@@ -10,6 +10,7 @@ import { ForwardedReads } from "./forwarded-reads.ts";
 import type { LeaderReads } from "./leader-reads.ts";
 import { MembershipLog } from "./memberships.ts";
 import { Outbox } from "./outbox.ts";
+import { PrioritySuspension } from "./priority-suspension.ts";
 import type { BaseProgress } from "./progress.ts";
 import { SilenceDetector } from "./silence-detector.ts";
 import { TransferBackoff } from "./transfer-backoff.ts";
@@ -113,6 +114,7 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   /** The leadership priority that each peer last reported. */
   readonly priorities: Map<MemberId, number> = new Map();
   readonly transferBackoff: TransferBackoff;
+  readonly prioritySuspension: PrioritySuspension = new PrioritySuspension();
   /** The number of invalid peer messages since the start (dropped-messages.ts). */
   droppedMessages = 0;
 
@@ -175,6 +177,12 @@ export abstract class EngineState<L extends BaseLeadership = BaseLeadership> {
   /** The leader state once leadership is established, or null. In Zab, a candidate already has a `leadership`. */
   get activeLeadership(): L | null {
     return this.role === "leader" ? this.leadership : null;
+  }
+
+  /** The priority in effect. A suspension does not apply to a leader, so that it causes no election of its own. */
+  get priority(): number {
+    const { priority } = this.options;
+    return this.role !== "leader" && this.prioritySuspension.isActive(this.now) ? Math.min(priority, 0) : priority;
   }
 
   /** The membership in effect. */

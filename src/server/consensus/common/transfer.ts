@@ -109,3 +109,16 @@ export function maybeTransferToPreferred(s: EngineState, leadership: BaseLeaders
   s.transferBackoff.begin(s.now);
   startTransfer(s, leadership, best.id);
 }
+
+/** Handles the `abandoned` input. */
+export function onAbandoned(s: EngineState, peer: MemberId): void {
+  const { prioritySuspension: suspension, options } = s;
+  if (options.priority <= 0 || !suspension.begin(s.now)) return;
+  s.notice(
+    "warn",
+    `member ${formatId(peer)} allows an election because this member's data arrives slowly: ` +
+      `if this member is replaced, its priority of ${options.priority} is suspended for ${suspension.durationMs / 60_000} min; ` +
+      "check its network, then run `quorate move-leader` to return the leadership sooner",
+    { peer: formatId(peer) },
+  );
+}

@@ -108,7 +108,7 @@ export function electorate(s: PaxosState): readonly MemberId[] {
  * ID.
  */
 export function hasPrecedence(s: PaxosState, peer: MemberId): boolean {
-  const ownPriority = s.options.priority;
+  const ownPriority = s.priority;
   const priority = s.priorities.get(peer) ?? ownPriority;
   return priority > ownPriority || (priority === ownPriority && peer < s.id);
 }

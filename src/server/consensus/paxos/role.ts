@@ -86,8 +86,8 @@ function rankByPriority(s: PaxosState): { readonly higherCount: number; readonly
   const { voters } = s.membership;
   for (const [id, priority] of s.priorities) {
     if (!voters.includes(id)) continue;
-    if (priority > s.options.priority) higherCount++;
-    else if (priority < s.options.priority) lowerCount++;
+    if (priority > s.priority) higherCount++;
+    else if (priority < s.priority) lowerCount++;
   }
   return { higherCount, lowerCount };
 }

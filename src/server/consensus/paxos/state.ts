@@ -183,7 +183,7 @@ export class PaxosState extends EngineState<Leadership> {
     const envelope = {
       round: this.round,
       incarnation: this.incarnation,
-      priority: this.options.priority,
+      priority: this.priority,
       untrusted: this.untrusted,
       stalled: this.diskStalled,
       phase2: this.phase2,

@@ -129,7 +129,7 @@ export function scheduleEarlyElection(s: RaftState, delayMs: number): void {
  * ID.
  */
 function hasPrecedence(s: RaftState, peer: MemberId): boolean {
-  const ownPriority = s.options.priority;
+  const ownPriority = s.priority;
   const priority = s.priorities.get(peer) ?? ownPriority;
   return priority > ownPriority || (priority === ownPriority && peer < s.id);
 }

@@ -73,8 +73,8 @@ export function rankByPriority(s: RaftState): { readonly higherCount: number; re
   for (const [id, priority] of s.priorities) {
     const { voters, outgoing } = s.memberships.active;
     if (!voters.includes(id) && !outgoing.includes(id)) continue;
-    if (priority > s.options.priority) higherCount++;
-    else if (priority < s.options.priority) lowerCount++;
+    if (priority > s.priority) higherCount++;
+    else if (priority < s.priority) lowerCount++;
   }
   return { higherCount, lowerCount };
 }

@@ -67,7 +67,7 @@ export class RaftState extends EngineState<Leadership> {
     const envelope = {
       epoch: this.epoch,
       incarnation: this.incarnation,
-      priority: this.options.priority,
+      priority: this.priority,
       untrusted: this.untrusted,
       stalled: this.diskStalled,
     };

@@ -132,7 +132,7 @@ function enterRound(s: ZabState, round: number): void {
 /** Returns a vote for this member if it is eligible to lead, and otherwise an empty vote (leader 0n). */
 function ownVote(s: ZabState): Vote {
   const eligible = canCampaign(s) && !s.isCutOff && s.now >= s.backoffUntil;
-  return { leader: eligible ? s.id : 0n, history: s.history, priority: s.options.priority };
+  return { leader: eligible ? s.id : 0n, history: s.history, priority: s.priority };
 }
 
 /**

@@ -146,7 +146,7 @@ export class ZabState extends EngineState<Leadership> {
     const envelope = {
       epoch: this.epoch,
       incarnation: this.incarnation,
-      priority: this.options.priority,
+      priority: this.priority,
       untrusted: this.untrusted,
       stalled: this.diskStalled,
       isEstablishedLeader: this.role === "leader",
