@@ -8,7 +8,7 @@ import type { ConnectStoreOptions } from "../client/connection/connect-store.ts"
 import type { TlsOptions } from "../client/connection/grpc/options.ts";
 import type { UserCredentials } from "../client/connection/remote/options.ts";
 import type { QuorateError } from "../errors.ts";
-import { DEFAULTS, type DefaultsVersion } from "../shared/arguments/defaults.ts";
+import { adviceForRelease, DEFAULTS, type DefaultsVersion } from "../shared/arguments/defaults.ts";
 import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
 import { BACKENDS, type BackendEntry, FEATURES } from "./backends/table.ts";
 import { type Endpoint, parseEndpoints } from "./client/endpoints.ts";
@@ -188,7 +188,8 @@ export function defaultsOf(command: Command, terminal: Terminal): { readonly def
   const given = givenValue(command, terminal, "defaults");
   if (given === null) return {};
   if (Object.hasOwn(DEFAULTS, given.text)) return { defaults: given.text as DefaultsVersion };
-  throw usageError(`${given.source} is ${JSON.stringify(given.text)}: give ${Object.keys(DEFAULTS).join(" or ")}`);
+  const advice = adviceForRelease(given.text) ?? `give ${Object.keys(DEFAULTS).join(" or ")}`;
+  throw usageError(`${given.source} is ${JSON.stringify(given.text)}: ${advice}`);
 }
 
 export interface NamedBackend extends BackendEntry {

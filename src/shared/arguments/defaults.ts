@@ -2,7 +2,7 @@
  * The option `defaults`: for each version, the values of ordinary options. No other code tests the version.
  * A released version never changes, so a better default goes into the next one.
  */
-import type { Rule } from "./check.ts";
+import { badValue, type Rule } from "./check.ts";
 import * as is from "./rules.ts";
 
 /** The release whose recommended options apply. `"0.5"` is the same as giving none. */
@@ -56,7 +56,19 @@ export const DEFAULTS: Readonly<Record<DefaultsVersion, Partial<Record<DefaultsS
   },
 };
 
-export const defaultsVersion: Rule = is.oneOf(...Object.keys(DEFAULTS));
+const knownVersion = is.oneOf(...Object.keys(DEFAULTS));
+
+/** Returns what to give in place of a release that has no defaults of its own, or null for any other value. */
+export function adviceForRelease(value: unknown): string | null {
+  const isRelease = value === "0.9" || value === "0.9.0" || value === 0.9;
+  return isRelease ? 'release 0.9 has no new defaults, and "0.8" is still recommended: give "0.8"' : null;
+}
+
+export const defaultsVersion: Rule = (value, call, name) => {
+  const advice = adviceForRelease(value);
+  if (advice !== null) throw badValue(value, call, name, advice);
+  return knownVersion(value, call, name);
+};
 
 /** Adds the version's values to checked options, also inside a nested object. An explicit option wins. */
 export function withDefaults<Options extends object>(
