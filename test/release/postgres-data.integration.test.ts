@@ -1,0 +1,3 @@
+import { postgresDataTests } from "./postgres-data.ts";
+
+postgresDataTests("rest");
