@@ -19,9 +19,9 @@ const FIRST_RELEASE = "e0cf9c7";
 const UNMARKED_SESSIONS = [FIRST_RELEASE, "597440a"];
 
 async function assertPermissions({ url }: Server): Promise<void> {
-  await using anonymous = await api.connect(url);
+  await using anonymous = await api.connect(url, CLIENT);
   await assert.rejects(anonymous.kv.get("public/greeting"), { code: "UNAUTHENTICATED" });
-  await using reader = await api.connect(url, { user: READER });
+  await using reader = await api.connect(url, { ...CLIENT, user: READER });
   assert.equal((await reader.kv.get("public/greeting"))?.value, "hello");
   await assert.rejects(reader.kv.put("public/greeting", ""), { code: "PERMISSION_DENIED" });
   await assert.rejects(reader.kv.get("last"), { code: "PERMISSION_DENIED" });

@@ -6,7 +6,8 @@ import * as api from "../../src/index.ts";
 import { type Contents, readHistory, readKeys, SCENARIOS } from "./contents.ts";
 import { CURRENT, FIXTURES, importEntryPoint, readJson, unpack } from "./releases.ts";
 
-export const CLIENT = { sessionTtlMs: 60_000 };
+/** All scenarios begin at once, so a request can wait for long on a loaded machine. */
+export const CLIENT = { sessionTtlMs: 60_000, timeoutMs: 60_000 };
 /** Scenarios run concurrently, because several wait for the same leases to expire. */
 export const OPTIONS = { concurrency: true, timeout: 600_000 };
 
