@@ -106,12 +106,12 @@ describe("waits for a synchronous standby", { skip: missing(POSTGRES) || missing
     await Promise.all([pooler?.stop(), primary?.stop(), standby?.stop()]);
   });
 
-  for (const [source, open, missesWarnings] of [
-    ["a pool", direct, false],
-    ["PgBouncer", pooled, false],
-    ["a pool that hides warnings", () => direct(HIDE_WARNINGS), true],
-    ["a wrapper", () => wrap(direct()), true],
-    ["a wrapper and PgBouncer", () => wrap(pooled()), true],
+  for (const { source, open, missesWarnings } of [
+    { source: "a pool", open: direct, missesWarnings: false },
+    { source: "PgBouncer", open: pooled, missesWarnings: false },
+    { source: "a pool that hides warnings", open: () => direct(HIDE_WARNINGS), missesWarnings: true },
+    { source: "a wrapper", open: () => wrap(direct()), missesWarnings: true },
+    { source: "a wrapper and PgBouncer", open: () => wrap(pooled()), missesWarnings: true },
   ]) {
     for (const finish of ["commit", "abort"]) {
       test(`${finish}s through ${source} wait together`, async () => {
@@ -172,9 +172,9 @@ describe("waits for a synchronous standby", { skip: missing(POSTGRES) || missing
     await assertWaitTogether(several(() => barrier.once("a/run", () => 2)));
   });
 
-  for (const [source, open] of [
-    ["a pool", direct],
-    ["a wrapper and PgBouncer", () => wrap(pooled())],
+  for (const { source, open } of [
+    { source: "a pool", open: direct },
+    { source: "a wrapper and PgBouncer", open: () => wrap(pooled()) },
   ]) {
     test(`reads and repeated outcomes through ${source} queue for one wait, and then wait together`, async () => {
       await using db = postgres("db", open());
