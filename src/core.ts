@@ -169,6 +169,7 @@ export {
 export type { RangeOptions } from "./client/kv/pages.ts";
 export type { Relation } from "./client/kv/requests.ts";
 export type { TransactionTarget } from "./client/kv/staging.ts";
+export type { StandardSchema, StandardSchemaResult } from "./client/kv/standard-schema.ts";
 export { Transaction, type TransactionOptions } from "./client/kv/transaction.ts";
 export { TxnBuilder, type TxnOutcome } from "./client/kv/txn-builder.ts";
 export { type BalancerOptions, balancer, type PolicyName } from "./client/placement/balance/balancer.ts";
@@ -200,6 +201,15 @@ export {
 } from "./client/transactions/http/http-participant.ts";
 export { type NodeRequest, type NodeResponse, nodeListener } from "./client/transactions/http/node-listener.ts";
 export {
+  type ServiceHandle,
+  type ServiceOperation,
+  type ServiceOperationOptions,
+  type ServiceOperations,
+  type ServiceWork,
+  serviceOperation,
+  serviceOperations,
+} from "./client/transactions/http/operations.ts";
+export {
   type ParticipantHandler,
   type ParticipantHandlerOptions,
   participantHandler,
@@ -213,6 +223,7 @@ export type {
   BranchStatus,
   Participant,
   PreparedVote,
+  Savepoint,
   TransactionName,
   TransactionRecords,
 } from "./client/transactions/participant.ts";
@@ -384,7 +395,6 @@ export type {
   ValidatedTaskOptions,
 } from "./client/work/tasks/store/options.ts";
 export type { KeyOverride } from "./client/work/tasks/store/override-format.ts";
-export type { StandardSchema, StandardSchemaResult } from "./client/work/tasks/store/schema.ts";
 export type { TaskStepDefaults } from "./client/work/tasks/store/step-defaults.ts";
 export type { UniqueOptions } from "./client/work/tasks/store/unique-options.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
@@ -428,7 +438,7 @@ export { TopicMessage } from "./client/work/topics/topic-message.ts";
 export type { WorkerInfo, WorkerListOptions, WorkerOutage } from "./client/work/workers.ts";
 export type { Clock, Deferral, Random, Scheduled } from "./environment.ts";
 export type { BuiltInErrorCode, ErrorCode, KnownErrorCode } from "./error-codes.ts";
-export { GrpcStatus, InvariantViolation, QuorateError, type QuorateErrorOptions } from "./errors.ts";
+export { GrpcStatus, hasCode, InvariantViolation, QuorateError, type QuorateErrorOptions } from "./errors.ts";
 export type { DefaultsVersion } from "./shared/arguments/defaults.ts";
 export {
   type ByteString,

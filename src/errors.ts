@@ -5,7 +5,7 @@
  * mapping: an error from any layer reaches the client with etcd's status.
  */
 
-import type { ErrorCode } from "./error-codes.ts";
+import type { BuiltInErrorCode, ErrorCode } from "./error-codes.ts";
 
 /**
  * Makes `instanceof` on `type` also accept instances of the same class in another copy of the library. A bundler can
@@ -94,6 +94,22 @@ export class QuorateError extends Error {
     this.retryable = options.retryable ?? status === GrpcStatus.unavailable;
     if (options.holder !== undefined) Object.defineProperty(this, "holder", { value: options.holder });
   }
+}
+
+/**
+ * Whether `error` is a `QuorateError` with one of these codes. It narrows the type, and a misspelled code does not
+ * compile. It does not look at the error's `cause`.
+ *
+ * @example
+ * ```ts
+ * if (hasCode(error, "TRANSACTION_ABORTED") && hasCode(error.cause, "CONFLICT", "TIMEOUT")) retryLater();
+ * ```
+ */
+export function hasCode<Code extends BuiltInErrorCode>(
+  error: unknown,
+  ...codes: readonly Code[]
+): error is QuorateError & { readonly code: Code } {
+  return error instanceof QuorateError && codes.includes(error.code as Code);
 }
 
 /**

@@ -1,9 +1,10 @@
 /** What a handler receives in a child process, for each kind of caller. */
-import type { AddedMethods } from "../client/work/handler-argument.ts";
+
 import type { ReceivedMessage } from "../client/work/interfaces.ts";
 import type { TaskContext } from "../client/work/tasks/steps/attempt-context.ts";
 import type { InfoMethods } from "../client/work/tasks/steps/task-info.ts";
 import type { WorkflowContext, WorkflowStepContext } from "../client/work/tasks/steps/workflow-context.ts";
+import type { AddedMethods } from "../shared/arguments/added-methods.ts";
 
 /** A task's context in a child process. It has no durable steps. */
 export interface IsolatedTask<State = unknown>

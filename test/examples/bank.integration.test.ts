@@ -47,3 +47,16 @@ test("the bank serves its API and dashboard, restarts a killed process, and stop
   bank.child.kill("SIGINT");
   await bank.exited(130);
 });
+
+test("an ID that another transfer has used gets 409, whichever of the two is large", LIMIT, async (t) => {
+  const base = await startBank(t, []).printed(/curl -X PUT "(.*)"/);
+  async function statusOf(id: string, amount: number): Promise<number> {
+    const response = await fetch(new URL(`${id}?from=ada&to=leo&amount=${amount}`, base), { method: "PUT" });
+    await response.arrayBuffer();
+    return response.status === 503 ? await statusOf(id, amount) : response.status;
+  }
+  const statuses = [];
+  for (const amount of [5, 5_000, 5]) statuses.push(await statusOf("small", amount));
+  for (const amount of [5_000, 6_000, 5, 5_000]) statuses.push(await statusOf("large", amount));
+  assert.deepEqual(statuses, [200, 409, 200, 202, 409, 409, 202]);
+});

@@ -1,55 +1,48 @@
 /** What an account service does in its branch of a transaction. */
-import type { ServiceCall } from "quorate";
+import { type ServiceCall, serviceOperation, serviceOperations } from "quorate";
+import { z } from "zod";
 import type { Ledger } from "./ledger.ts";
 import { ACCOUNTS, type Booking, OPENING_BALANCE, type Service, serviceOf, type Transfer } from "./model.ts";
 
-export interface Review {
-  readonly earlier: Booking | null;
-  readonly isCovered: boolean;
-}
+type Books = Ledger & { readonly service: Service };
 
-export interface StatementRun {
-  readonly partition: number;
-  readonly fence: string;
-  readonly accounts: readonly string[];
-}
+const balanceOf = async (books: Books, account: string): Promise<number> =>
+  Number((await books.get(`balance/${account}`)) ?? OPENING_BALANCE);
+const sideOf = ({ service }: Books, { from, to, amount }: Transfer): [account: string, change: number] =>
+  serviceOf(from) === service ? [from, -amount] : [to, amount];
 
-export async function operate(service: Service, ledger: Ledger, { path, body }: ServiceCall): Promise<unknown> {
-  const balanceOf = async (account: string): Promise<number> =>
-    Number((await ledger.get(`balance/${account}`)) ?? OPENING_BALANCE);
-  const sideOf = ({ from, to, amount }: Transfer): [account: string, change: number] =>
-    serviceOf(from) === service ? [from, -amount] : [to, amount];
-
-  switch (path) {
-    case "review": {
-      const transfer = body as Transfer;
-      const [account, change] = sideOf(transfer);
-      const earlier = ((await ledger.get(`booking/${transfer.id}`)) ?? null) as Booking | null;
-      return { earlier, isCovered: (await balanceOf(account)) + change >= 0 } satisfies Review;
-    }
-    case "book": {
-      const booking = body as Booking;
-      const [account, change] = sideOf(booking);
-      if (booking.status === "booked") await ledger.put(`balance/${account}`, (await balanceOf(account)) + change);
-      await ledger.put(`booking/${booking.id}`, booking);
-      return null;
-    }
-    case "total": {
-      let total = 0;
-      for (const account of ACCOUNTS[service]) total += await balanceOf(account);
-      return total;
-    }
-    case "statements": {
+const work = serviceOperations({
+  async review(books: Books, transfer: Transfer) {
+    const [account, change] = sideOf(books, transfer);
+    const earlier = ((await books.get(`booking/${transfer.id}`)) ?? null) as Booking | null;
+    return { earlier, isCovered: (await balanceOf(books, account)) + change >= 0 };
+  },
+  async book(books: Books, booking: Booking) {
+    const [account, change] = sideOf(books, booking);
+    if (booking.status === "booked") await books.put(`balance/${account}`, (await balanceOf(books, account)) + change);
+    await books.put(`booking/${booking.id}`, booking);
+  },
+  async total(books: Books) {
+    let total = 0;
+    for (const account of ACCOUNTS[books.service]) total += await balanceOf(books, account);
+    return total;
+  },
+  statements: serviceOperation(
+    async (books: Books, { partition, fence, accounts }) => {
       // The partition's lock is in the cluster, so q.guard() cannot protect this store. Check the fencing token here.
-      const { partition, fence, accounts } = body as StatementRun;
-      const highest = ((await ledger.get(`fence/${partition}`)) ?? "0") as string;
+      const highest = String((await books.get(`fence/${partition}`)) ?? 0);
       if (BigInt(fence) < BigInt(highest)) throw new Error(`partition ${partition} has a later owner`);
-      await ledger.put(`fence/${partition}`, fence);
+      await books.put(`fence/${partition}`, fence);
       for (const account of accounts)
-        await ledger.put(`statement/${account}`, { balance: await balanceOf(account), at: Date.now() });
-      return null;
-    }
-    default:
-      throw new Error(`unknown operation "${path}": use review, book, total or statements`);
-  }
+        await books.put(`statement/${account}`, { balance: await balanceOf(books, account), at: Date.now() });
+    },
+    { input: z.object({ partition: z.int(), fence: z.string().regex(/^\d+$/), accounts: z.array(z.string()) }) },
+  ),
+});
+
+/** Coordinators import only this type. */
+export type Accounts = typeof work;
+
+export function operate(service: Service, ledger: Ledger, call: ServiceCall): Promise<unknown> {
+  return work({ ...ledger, service }, call);
 }

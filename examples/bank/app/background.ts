@@ -1,7 +1,6 @@
 /** Background work. Every instance calls both functions, and the cluster decides which instance does what. */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type GlobalTransaction, type Quorate, QuorateError } from "quorate";
-import type { StatementRun } from "./accounts.ts";
+import { type GlobalTransaction, hasCode, type Quorate } from "quorate";
 import { ACCOUNTS, SERVICES, type Service, TOTAL, TRANSACTION_MS } from "./model.ts";
 import type { Services } from "./transfers.ts";
 
@@ -20,7 +19,7 @@ export function writeStatements(
   return partitions.own(
     async ({ partition, hold, signal }) => {
       const accounts = ACCOUNTS[service].filter((account) => partitions.partitionOf(account) === partition);
-      const run: StatementRun = { partition, fence: String(hold.fence), accounts };
+      const run = { partition, fence: String(hold.fence), accounts };
       while (!signal.aborted) {
         await q.transaction((tx) => tx.on(services[service]).call("statements", run), { ...OPTIONS, signal });
         await sleep(30_000, undefined, { signal });
@@ -34,7 +33,7 @@ export function writeStatements(
 export function audit(q: Quorate, services: Services, name: string, stop: AbortSignal): Promise<void> {
   async function sum(tx: GlobalTransaction): Promise<number> {
     let total = 0;
-    for (const service of SERVICES) total += await tx.on(services[service]).call<number>("total");
+    for (const service of SERVICES) total += await tx.on(services[service]).call("total");
     return total;
   }
 
@@ -49,7 +48,7 @@ export function audit(q: Quorate, services: Services, name: string, stop: AbortS
           await q.guard(leadership).put(total === TOTAL ? "audit/passed" : "audit/failed", report);
         } catch (error) {
           // keepLeading() handles an outage of the cluster. An outage of a service aborts the transaction.
-          if (!(error instanceof QuorateError && error.code === "TRANSACTION_ABORTED")) throw error;
+          if (!hasCode(error, "TRANSACTION_ABORTED")) throw error;
           if (!signal.aborted) console.warn(`audit postponed: ${String(error.cause)}`);
         }
       }

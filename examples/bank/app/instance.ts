@@ -2,12 +2,11 @@
 import { once } from "node:events";
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { connect, httpParticipant, nodeListener, serviceFetch } from "quorate";
-import { operate } from "./accounts.ts";
+import { type Accounts, operate } from "./accounts.ts";
 import { audit, writeStatements } from "./background.ts";
 import { openLedger } from "./ledger.ts";
-import { type Service, TRANSACTION_MS } from "./model.ts";
+import type { Service } from "./model.ts";
 import { startTeller } from "./teller.ts";
 
 export interface Settings {
@@ -35,8 +34,8 @@ export async function runInstance(settings: Settings, stop: AbortSignal, onReady
   // "east" and "west" are names in the service registry. The balancer picks an instance for each branch.
   await using balanced = serviceFetch(q.services);
   const services = {
-    east: httpParticipant("east", "http://east/quorate", { secret, fetch: balanced }),
-    west: httpParticipant("west", "http://west/quorate", { secret, fetch: balanced }),
+    east: httpParticipant<Accounts>("east", "http://east/quorate", { secret, fetch: balanced }),
+    west: httpParticipant<Accounts>("west", "http://west/quorate", { secret, fetch: balanced }),
   };
   // Lets this instance finish the transactions of one that has crashed.
   q.transactions.use(services.east, services.west);
@@ -61,9 +60,10 @@ export async function runInstance(settings: Settings, stop: AbortSignal, onReady
 
   // Take no new work, and keep serving until the open branches have finished.
   await Promise.all(registrations.map((registration) => registration.drain()));
-  await Promise.all([teller.worker[Symbol.asyncDispose](), sleep(TRANSACTION_MS)]);
+  await teller.worker[Symbol.asyncDispose]();
+  await handler.drain();
+  await once(server.close(), "close");
   await q.close();
-  server.close();
   await handler.close();
   await storage.close();
 }

@@ -1,5 +1,5 @@
 /** The customers' HTTP API, and the workflow for large transfers. */
-import { type Quorate, QuorateError } from "quorate";
+import { hasCode, put, type Quorate } from "quorate";
 import { ACCOUNTS, type Booking, identityOf, LARGE_AMOUNT, serviceOf, TRANSACTION_MS, type Transfer } from "./model.ts";
 import { book, type Services } from "./transfers.ts";
 
@@ -15,6 +15,13 @@ export function startTeller(
     },
     { attempts: 1_000, retry: { baseMs: 200, maxMs: 2_000 } },
   );
+
+  /** An ID belongs to the first transfer that uses it, also while that waits for approval. */
+  async function claimId(transfer: Transfer): Promise<boolean> {
+    const [key, identity] = [`transfers/${transfer.id}`, identityOf(transfer)];
+    const { succeeded } = await q.kv.if({ key, exists: false }).then(put(key, identity)).commit();
+    return succeeded || (await q.kv.get(key))?.value === identity;
+  }
 
   async function submit(transfer: Transfer): Promise<Booking | null> {
     if (transfer.amount < LARGE_AMOUNT) return await book(q, services, transfer);
@@ -39,14 +46,15 @@ export function startTeller(
     const transfer = parse(id, url.searchParams);
     if (typeof transfer === "string") return refuse(400, transfer);
     try {
+      if (resource === "transfers" && !(await claimId(transfer)))
+        return refuse(409, `${id} is another transfer: use a new ID`);
       const booking = await (resource === "transfers" ? submit(transfer) : approve(transfer));
       if (booking === null)
         return Response.json({ status: "pending", approval: `/approvals/${id}${url.search}` }, { status: 202 });
-      if (identityOf(booking) !== identityOf(transfer)) return refuse(409, `${id} is another transfer: use a new ID`);
       return Response.json(booking);
     } catch (error) {
       if (hasCode(error, "TASK_UNKNOWN")) return refuse(404, `no large transfer matches ${id}: submit it first`);
-      if (hasCode(error, "TASK_FAILED") || hasCode(error, "TASK_CANCELLED"))
+      if (hasCode(error, "TASK_FAILED", "TASK_CANCELLED"))
         return refuse(409, `${String(error)}: see its task in the dashboard`);
       return refuse(503, `${String(error)}: repeat the request with the same ID`);
     }
@@ -67,8 +75,4 @@ function parse(id: string, query: URLSearchParams): Transfer | string {
 
 function refuse(status: number, error: string): Response {
   return Response.json({ error }, { status });
-}
-
-function hasCode(error: unknown, code: string): boolean {
-  return error instanceof QuorateError && error.code === code;
 }

@@ -1,9 +1,9 @@
 /** A transfer is one distributed transaction across both account services. */
-import type { HttpHandle, Participant, Quorate } from "quorate";
-import type { Review } from "./accounts.ts";
+import type { Participant, Quorate, ServiceHandle } from "quorate";
+import type { Accounts } from "./accounts.ts";
 import { type Booking, SERVICES, type Service, TRANSACTION_MS, type Transfer } from "./model.ts";
 
-export type Services = Readonly<Record<Service, Participant<HttpHandle>>>;
+export type Services = Readonly<Record<Service, Participant<ServiceHandle<Accounts>>>>;
 
 /** Is safe to repeat after any error: if the ID has a booking, it returns that and changes nothing. */
 export function book(q: Quorate, services: Services, transfer: Transfer): Promise<Booking> {
@@ -11,7 +11,7 @@ export function book(q: Quorate, services: Services, transfer: Transfer): Promis
     async (tx) => {
       let status: Booking["status"] = "booked";
       for (const service of SERVICES) {
-        const { earlier, isCovered } = await tx.on(services[service]).call<Review>("review", transfer);
+        const { earlier, isCovered } = await tx.on(services[service]).call("review", transfer);
         if (earlier !== null) return earlier;
         if (!isCovered) status = "declined";
       }

@@ -13,11 +13,11 @@
  */
 
 import type { Logger } from "../../environment.ts";
+import type { StandardSchema } from "../kv/standard-schema.ts";
 import type { BatchOptions } from "../work/batches/options.ts";
 import type { HandlerArgument } from "../work/handler-argument.ts";
 import type { TaskContext } from "../work/tasks/steps/attempt-context.ts";
 import type { RunningTask } from "../work/tasks/steps/workflow-context.ts";
-import type { StandardSchema } from "../work/tasks/store/schema.ts";
 import type { TaskOptions } from "../work/tasks/tasks.ts";
 import type { BatchContext } from "../work/tasks/worker/batch-task.ts";
 import type { TaskWorkerOptions } from "../work/tasks/worker/task-worker.ts";

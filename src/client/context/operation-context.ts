@@ -7,8 +7,7 @@
  */
 
 import type { Clock, Scheduled } from "../../environment.ts";
-import type { ErrorCode } from "../../error-codes.ts";
-import { QuorateError } from "../../errors.ts";
+import { hasCode, QuorateError } from "../../errors.ts";
 import { BACKGROUND, type BackgroundOption, inBackground } from "../../shared/arguments/background.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
@@ -360,6 +359,4 @@ export function isRetryable(error: unknown): boolean {
   return error instanceof QuorateError && error.retryable && error.code !== "OUTCOME_UNKNOWN";
 }
 
-export function hasCode(error: unknown, ...codes: readonly ErrorCode[]): boolean {
-  return error instanceof QuorateError && codes.includes(error.code);
-}
+export { hasCode };

@@ -32,13 +32,17 @@ export function outcomeUnknown(name: string, cause: unknown): QuorateError {
     "OUTCOME_UNKNOWN",
     GrpcStatus.unknown,
     `the outcome of the transaction ${name} is unknown; it either committed or aborted as a whole: ` +
-      "check for its writes before retrying",
+      "check for its writes before retrying, and do so within the new transaction, because the commit may still be in flight",
     { cause, retryable: false },
   );
 }
 
 export function transactionEnded(): QuorateError {
   return invalidArgument("this transaction has ended: use `tx` only inside the transaction callback");
+}
+
+export function callEnded(): QuorateError {
+  return invalidArgument("the call that received this handle has ended: await every use of the handle in work()");
 }
 
 export function notAwaited(calls: number): QuorateError {

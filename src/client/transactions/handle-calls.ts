@@ -5,8 +5,14 @@
 import { transactionEnded } from "./errors.ts";
 
 export class InFlightCalls {
+  readonly #endedError: () => Error;
   #count = 0;
   #hasEnded = false;
+  #onIdle: (() => void) | null = null;
+
+  constructor(endedError: () => Error = transactionEnded) {
+    this.#endedError = endedError;
+  }
 
   get hasEnded(): boolean {
     return this.#hasEnded;
@@ -17,12 +23,13 @@ export class InFlightCalls {
    * @throws QuorateError `INVALID_ARGUMENT` if the callback has ended; otherwise the call's own error
    */
   async run<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#hasEnded) throw transactionEnded();
+    if (this.#hasEnded) throw this.#endedError();
     this.#count += 1;
     try {
       return await call();
     } finally {
       this.#count -= 1;
+      if (this.#count === 0) this.#onIdle?.();
     }
   }
 
@@ -30,5 +37,13 @@ export class InFlightCalls {
   end(): number {
     this.#hasEnded = true;
     return this.#count;
+  }
+
+  /** Rejects all further calls, and waits for those in flight. */
+  async drain(): Promise<void> {
+    if (this.end() === 0) return;
+    await new Promise<void>((resolve) => {
+      this.#onIdle = resolve;
+    });
   }
 }

@@ -119,4 +119,19 @@ export interface Branch<Handle> {
   commitAlone(call: CallOptions): Promise<void>;
   /** Rolls back an unprepared branch. Never throws: a failed connection also discards the work. */
   rollback(call: CallOptions): Promise<void>;
+  /**
+   * Marks the branch's current state, so that `atomicCalls` can undo a failed call. A branch has one savepoint at a time.
+   * Without this method, a branch with a failed call can only abort.
+   */
+  savepoint?(): Promise<Savepoint<Handle>>;
+}
+
+/** A state that a branch can return to. Exactly one of its methods is called. */
+export interface Savepoint<Handle> {
+  /** For the work that follows the savepoint. It should reject calls once `release` or `rollback` has been called. */
+  readonly handle: Handle;
+  /** Keeps that work. */
+  release(): Promise<void>;
+  /** Undoes that work, including calls in flight, and leaves the branch usable. Rejects if it cannot. */
+  rollback(call: CallOptions): Promise<void>;
 }

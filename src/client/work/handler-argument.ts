@@ -18,12 +18,6 @@ export type HandlerArgument<T, Use extends string = "call"> =
   | ExtraContexts[Use];
 
 /**
- * Methods that can be called without a check, but that an object of an older type may lack. The compiler adds no
- * `undefined` to an optional member of a mapped type that mentions `void`. This does not work for primitive values.
- */
-export type AddedMethods<Methods> = { [Name in keyof Partial<Methods>]: Methods[Name] | (Methods[Name] & void) };
-
-/**
  * A handler for a union of task types, queues or groups. It must accept every input, and without an annotation its first
  * parameter has the type `First`. Only declaration files need this name.
  */

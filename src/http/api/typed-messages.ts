@@ -1,6 +1,6 @@
 /** Describes the schemas of task types' messages and requests for the OpenAPI document. */
 import { reasonOf } from "../../client/context/error-message.ts";
-import type { StandardSchema } from "../../client/work/tasks/store/schema.ts";
+import type { StandardSchema } from "../../client/kv/standard-schema.ts";
 import type { TaskType } from "../../client/work/tasks/task-type.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";

@@ -3,7 +3,9 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { SerialQueue } from "../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
-import type { TransactionName } from "../participant.ts";
+import { callEnded } from "../errors.ts";
+import { InFlightCalls } from "../handle-calls.ts";
+import type { Savepoint, TransactionName } from "../participant.ts";
 import { branchEnded } from "./errors.ts";
 import type { SqlSession } from "./sql-participant.ts";
 
@@ -15,7 +17,14 @@ export interface BranchHost {
   beginCall(description: string, call: CallOptions): OperationContext;
 }
 
-export abstract class SqlBranch {
+export const SAVEPOINT = "SAVEPOINT quorate_call";
+
+interface SqlHandle {
+  query(text: string, values?: readonly unknown[], call?: CallOptions): Promise<unknown>;
+}
+
+export abstract class SqlBranch<Handle extends SqlHandle> {
+  abstract readonly handle: Handle;
   protected readonly queue: SerialQueue = new SerialQueue();
   protected readonly statementTimeoutMs: number;
   protected hasEnded = false;
@@ -25,6 +34,7 @@ export abstract class SqlBranch {
   readonly #deadline: number;
   /** Set when the session is destroyed. Resolves after the attempt to kill it on the server. */
   #killing: Promise<void> | null = null;
+  #savepoint: "none" | "due" | "set" | "failed" = "none";
 
   constructor(host: BranchHost, transaction: TransactionName, session: SqlSession, remainingMs: number) {
     this.#host = host;
@@ -37,6 +47,61 @@ export abstract class SqlBranch {
   protected abstract rollBackAndRelease(ctx: OperationContext): Promise<unknown>;
   /** Must not reject. */
   protected abstract killOnServer(): Promise<void>;
+  /** Sets `SAVEPOINT`, in place of an earlier one. */
+  protected abstract setSavepoint(): Promise<unknown>;
+  protected abstract rollBackToSavepoint(): Promise<void>;
+
+  /** The savepoint is set only when a statement needs it, because SET TRANSACTION must come before it. */
+  async savepoint(): Promise<Savepoint<Handle>> {
+    this.#savepoint = "due";
+    const calls = new InFlightCalls(callEnded);
+    const query: SqlHandle["query"] = (text, values, call) => calls.run(() => this.handle.query(text, values, call));
+    const end = async (): Promise<string> => {
+      await calls.drain();
+      const state = this.#savepoint;
+      this.#savepoint = "none";
+      return state;
+    };
+    return {
+      handle: { query } as Handle,
+      release: async () => void (await end()),
+      rollback: async (call) => {
+        const state = await end();
+        if (state === "failed") throw new Error("the database did not set a savepoint");
+        if (state === "set") await this.queue.run(() => this.#undo(call));
+      },
+    };
+  }
+
+  /** Whether `setDueSavepoint` must precede the next statement that can have an effect. */
+  protected get isSavepointDue(): boolean {
+    return this.#savepoint === "due";
+  }
+
+  protected async setDueSavepoint(ctx: OperationContext): Promise<void> {
+    this.#savepoint = "failed";
+    try {
+      await ctx.race(this.setSavepoint());
+      this.#savepoint = "set";
+    } catch (error) {
+      // Some storage engines have no savepoints. That matters only if the call fails.
+      if (ctx.reason !== null || this.#session.isLost) throw error;
+    }
+  }
+
+  async #undo(call: CallOptions): Promise<void> {
+    const description = this.describe("a rollback to a savepoint");
+    if (this.hasEnded) throw branchEnded(description);
+    const ctx = this.#host.beginCall(description, call);
+    try {
+      await ctx.race(this.rollBackToSavepoint());
+    } catch (error) {
+      if (ctx.reason !== null || this.#session.isLost) void this.killSession();
+      throw error;
+    } finally {
+      ctx.release();
+    }
+  }
 
   /**
    * Waits for the rollback, but not much beyond the transaction's deadline: the server may be frozen, or the pool

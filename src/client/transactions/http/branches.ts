@@ -16,14 +16,16 @@
 
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import type { Branch, BranchStatus, Participant, PreparedVote, TransactionName } from "../participant.ts";
+import type { BranchStatus, Participant, PreparedVote, TransactionName } from "../participant.ts";
 import { branchEnded, tooManyBranches } from "./errors.ts";
+import { ServiceBranch } from "./service-branch.ts";
 
 export interface BranchLimits {
   readonly idleMs: number;
   /** How long an ended branch is remembered, in ms. It must exceed the maximum age of a request. */
   readonly rememberMs: number;
   readonly maxBranches: number;
+  readonly atomicCalls?: boolean | undefined;
 }
 
 /** The options of a request, with the branch token from its body. Coordinators before 0.8 send none. */
@@ -35,7 +37,7 @@ interface Entry<Handle> {
   readonly token: string;
   /** Whether the coordinator has announced that it repeats the token. */
   readonly requiresToken: boolean;
-  readonly branch: Promise<Branch<Handle>>;
+  readonly branch: Promise<ServiceBranch<Handle>>;
   /** Cached responses, by idempotency key. */
   readonly responses: Map<string, Promise<unknown>>;
   /** Aborted when the branch is rolled back. */
@@ -58,15 +60,28 @@ export class Branches<Handle> {
   /** The number of entries that are open or prepared. */
   #activeCount = 0;
   #forgetting: Promise<void> | null = null;
+  /** The entries that are open, or whose last request is still running. */
+  readonly #unprepared = new Set<Entry<Handle>>();
+  /** Called when `#unprepared` becomes empty. */
+  readonly #drains = new Set<() => void>();
 
   constructor(participant: Participant<Handle>, limits: BranchLimits) {
     this.#participant = participant;
     this.#limits = limits;
   }
 
-  /** Opens the branch unless it is open, and returns its token. */
-  async begin(transaction: TransactionName, call: CallOptions, requiresToken = false): Promise<string> {
-    const { maxBranches } = this.#limits;
+  /**
+   * Opens the branch unless it is open, and returns its token.
+   * @param remainingMs the time until the transaction times out
+   */
+  async begin(
+    transaction: TransactionName,
+    call: CallOptions,
+    requiresToken = false,
+    remainingMs: number = Number.POSITIVE_INFINITY,
+  ): Promise<string> {
+    const deadline = performance.now() + remainingMs;
+    const { maxBranches, atomicCalls } = this.#limits;
     if (this.#activeCount >= maxBranches) {
       this.#forgetting ??= this.#forgetFinished(call).finally(() => {
         this.#forgetting = null;
@@ -81,7 +96,10 @@ export class Branches<Handle> {
       return existing.token;
     }
     if (this.#activeCount >= maxBranches) throw tooManyBranches(maxBranches);
-    const branch = this.#participant.begin(transaction, call);
+    const options = { participant: this.#participant.name, transaction, atomicCalls, deadline };
+    const branch = Promise.resolve(this.#participant.begin(transaction, call)).then(
+      (begun) => new ServiceBranch(begun, options),
+    );
     const entry: Entry<Handle> = {
       token: crypto.randomUUID(),
       requiresToken,
@@ -94,6 +112,7 @@ export class Branches<Handle> {
     };
     branch.catch(() => undefined);
     this.#entries.set(transaction, entry);
+    this.#unprepared.add(entry);
     this.#activeCount += 1;
     try {
       await branch;
@@ -128,7 +147,10 @@ export class Branches<Handle> {
     return await this.#runOnce(transaction, entry, key, call, async (branch) => {
       if (entry.state !== "open") throw branchEnded(transaction);
       const { signal } = entry.stop;
-      return await raceWithSignal(run(branch.handle, signal), signal);
+      return await raceWithSignal(
+        branch.call((handle) => run(handle, signal)),
+        signal,
+      );
     });
   }
 
@@ -211,6 +233,23 @@ export class Branches<Handle> {
     return await this.#participant.status(transaction, call);
   }
 
+  /** Waits until no branch is open, and returns the number that still are at the timeout. */
+  async drain(timeoutMs: number, signal: AbortSignal = new AbortController().signal): Promise<number> {
+    signal.throwIfAborted();
+    if (this.#unprepared.size === 0) return 0;
+    const { promise: ended, resolve } = Promise.withResolvers<void>();
+    // This timer keeps the process alive, so that the code after `drain()` runs.
+    const timer = setTimeout(resolve, Math.min(timeoutMs, MAX_TIMER_MS));
+    this.#drains.add(resolve);
+    try {
+      await raceWithSignal(ended, signal);
+      return this.#unprepared.size;
+    } finally {
+      clearTimeout(timer);
+      this.#drains.delete(resolve);
+    }
+  }
+
   /** Rolls back all open branches and cancels the timers. */
   async close(call: CallOptions): Promise<void> {
     await Promise.all([...this.#entries.keys()].map((transaction) => this.rollback(transaction, call)));
@@ -241,7 +280,7 @@ export class Branches<Handle> {
     entry: Entry<Handle>,
     key: string,
     { timeoutMs = 0 }: CallOptions,
-    run: (branch: Branch<Handle>) => Promise<T>,
+    run: (branch: ServiceBranch<Handle>) => Promise<T>,
   ): Promise<T> {
     const cached = entry.responses.get(key);
     if (cached !== undefined) return (await cached) as T;
@@ -293,6 +332,16 @@ export class Branches<Handle> {
     for (const key of entry.responses.keys()) if (!FINAL_RESPONSE_KEYS.has(key)) entry.responses.delete(key);
     if (entry.timer !== null) clearTimeout(entry.timer);
     entry.timer = unrefTimeout(() => this.#forget(transaction, entry), this.#limits.rememberMs);
+    this.#leaveUnprepared(entry);
+  }
+
+  /** Removes the entry from `#unprepared` after its last request, which may be a commit or a rollback. */
+  #leaveUnprepared(entry: Entry<Handle>): void {
+    const remove = (): void => {
+      this.#unprepared.delete(entry);
+      if (this.#unprepared.size === 0) for (const resolve of this.#drains) resolve();
+    };
+    entry.tail.then(remove, remove);
   }
 
   #forget(transaction: TransactionName, entry: Entry<Handle>): void {
@@ -300,6 +349,7 @@ export class Branches<Handle> {
     entry.state = "over";
     if (entry.timer !== null) clearTimeout(entry.timer);
     this.#entries.delete(transaction);
+    this.#leaveUnprepared(entry);
   }
 
   #refuse(transaction: TransactionName): void {

@@ -5,7 +5,7 @@
  * - `OUTCOME_UNKNOWN`: `commitAlone` got no conclusive response.
  * - `UNAUTHENTICATED`: a message is not signed with a known secret, is too old, or was modified in transit.
  * - `BRANCH_OVER`: the branch is not open, because the service restarted, or the branch was idle for too long or has
- *   ended.
+ *   ended. Also if it can only abort, because a failed call was not undone or the transaction has timed out.
  * - `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE`: a message exceeds the size limit.
  * - `EXHAUSTED`: the service already has `maxBranches` branches. Retryable.
  * - `NOT_FOUND`: the service has no such route.
@@ -19,8 +19,7 @@ export function unauthenticated(reason: string): QuorateError {
 }
 
 export function unavailable(description: string, cause: unknown): QuorateError {
-  const reason = isError(cause) ? cause.message : String(cause);
-  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, `${description}: ${reason}`, { cause });
+  return new QuorateError("UNAVAILABLE", GrpcStatus.unavailable, `${description}: ${messageOf(cause)}`, { cause });
 }
 
 export function unknownCommit(description: string, cause: unknown): QuorateError {
@@ -38,6 +37,24 @@ export function branchEnded(transaction: string): QuorateError {
     GrpcStatus.failedPrecondition,
     `no open branch of ${transaction}: it has ended, exceeded idleMs, or is on another service instance. ` +
       "With several instances, route by transaction, or use serviceFetch and pass it the request's options unchanged",
+  );
+}
+
+export function callNotUndone(transaction: string, failure: unknown, problem: unknown): QuorateError {
+  return new QuorateError(
+    "BRANCH_OVER",
+    GrpcStatus.failedPrecondition,
+    `the branch of ${transaction} can only abort, because a call failed (${messageOf(failure)}) and could not be undone ` +
+      `(${messageOf(problem)}): continue in a new transaction`,
+  );
+}
+
+export function commitTooLate(transaction: string, lateMs: number): QuorateError {
+  return new QuorateError(
+    "BRANCH_OVER",
+    GrpcStatus.failedPrecondition,
+    `the commit of ${transaction} arrived ${lateMs} ms after the transaction's timeout, so the branch was rolled back: ` +
+      "repeat the transaction, with a longer timeoutMs if this recurs",
   );
 }
 
@@ -68,4 +85,8 @@ export function badResponse(description: string, found: string): QuorateError {
 
 export function notFound(description: string): QuorateError {
   return new QuorateError("NOT_FOUND", GrpcStatus.notFound, `no route for ${description}: check the participant URL`);
+}
+
+function messageOf(error: unknown): string {
+  return isError(error) ? error.message : String(error);
 }

@@ -7,7 +7,7 @@ import { checkOptions, invalidArgument, required, type Spec } from "../../../sha
 import { jsonValue } from "../../../shared/arguments/json.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { hasCode } from "../../context/operation-context.ts";
+import { hasCode, operationOf } from "../../context/operation-context.ts";
 import type { Affinity } from "../../placement/balance/affinity.ts";
 import { participantName } from "../names.ts";
 import type {
@@ -20,6 +20,7 @@ import type {
 } from "../participant.ts";
 import { badResponse, branchEnded, unknownCommit } from "./errors.ts";
 import { HttpRecords } from "./http-records.ts";
+import type { ServiceHandle, ServiceOperations, ServiceWork } from "./operations.ts";
 import { type Fields, ServiceClient, type ServiceRequest } from "./service-client.ts";
 import { type HttpSecrets, Signatures, validSecrets } from "./signature.ts";
 import {
@@ -93,6 +94,21 @@ interface OperationDetails extends Pick<ServiceRequest, "headers" | "affinity" |
 }
 
 /**
+ * Creates a participant whose calls are checked against the type of a service's `serviceOperations`.
+ *
+ * @typeParam Service the type of that value. It must be given, or the calls are untyped.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ * @example
+ * ```ts
+ * const stock = httpParticipant<typeof stockOperations>("stock", "https://stock.internal/quorate", { secret });
+ * ```
+ */
+export function httpParticipant<Service extends ServiceWork<never, ServiceOperations> = never>(
+  name: [Service] extends [never] ? never : string,
+  url: string | URL,
+  options: HttpParticipantOptions,
+): Participant<ServiceHandle<Service>>;
+/**
  * Creates a transaction participant for an HTTP service that runs `participantHandler`.
  *
  * @param name must match the name of the service's own participant
@@ -110,7 +126,8 @@ export function httpParticipant(
   name: string,
   url: string | URL,
   options: HttpParticipantOptions,
-): Participant<HttpHandle> {
+): Participant<HttpHandle>;
+export function httpParticipant(name: string, url: string | URL, options: HttpParticipantOptions): Participant<object> {
   participantName(name, "httpParticipant", "name");
   options = checkOptions("httpParticipant", options, PARTICIPANT);
   return new HttpParticipant(name, url instanceof URL ? url.href : is.text(url, "httpParticipant", "url"), options);
@@ -153,7 +170,13 @@ class HttpParticipant implements Participant<HttpHandle> {
 
   async begin(transaction: TransactionName, call: CallOptions): Promise<Branch<HttpHandle>> {
     const affinity: Affinity = {};
-    const headers = { [HEADERS.branchTokens]: "1" };
+    // Only a coordinator's options carry the transaction. Another caller's `timeoutMs` may be that of this request.
+    const operation = operationOf(call);
+    const headers = (): Record<string, string> => {
+      const remainingMs = Math.ceil(operation?.remainingMs ?? Number.POSITIVE_INFINITY);
+      const timeout = Number.isSafeInteger(remainingMs) ? { [HEADERS.transactionTimeoutMs]: String(remainingMs) } : {};
+      return { [HEADERS.branchTokens]: "1", ...timeout };
+    };
     const { branchToken } = await this.#send(transaction, "begin", call, { affinity, headers });
     const branch = { transaction, affinity, token: typeof branchToken === "string" ? branchToken : undefined };
     let calls = 0;

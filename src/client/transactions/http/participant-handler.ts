@@ -11,9 +11,11 @@
  * apart needs no signature: adding it makes the branch refuse requests without a token.
  */
 
-import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
+import type { AddedMethods } from "../../../shared/arguments/added-methods.ts";
+import { addedLater, checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { shorten, storedResult } from "../../../shared/arguments/partial-result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { warn } from "../../../shared/arguments/warning.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { validParticipant } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
@@ -54,6 +56,13 @@ export interface ParticipantHandlerOptions<Handle> {
   readonly secret: HttpSecrets;
   /** Handles one call, using the branch's handle. The result is sent as JSON. */
   readonly work: (handle: Handle, call: ServiceCall) => unknown;
+  /**
+   * Whether to undo the writes of a call whose `work` throws, so that the coordinator can catch the error and continue.
+   * If they cannot be undone, the branch can only abort. The handle is then valid only during its call.
+   *
+   * With `false`, those writes commit with the branch. Without the option they do too, and the handler warns once.
+   */
+  readonly atomicCalls?: boolean;
   /** The path at which the handler is mounted, such as `/quorate`; default: none. */
   readonly basePath?: string;
   /** Maximum age of a signed request, in ms; default one minute. */
@@ -71,6 +80,7 @@ export interface ParticipantHandlerOptions<Handle> {
 const HANDLER: Spec<ParticipantHandlerOptions<unknown>> = {
   secret: required(validSecrets),
   work: required(is.callback),
+  atomicCalls: addedLater(is.boolean),
   basePath: is.text,
   windowMs: is.positiveLimit,
   idleMs: is.positiveLimit,
@@ -79,8 +89,17 @@ const HANDLER: Spec<ParticipantHandlerOptions<unknown>> = {
   now: is.callback,
 };
 
+interface DrainMethod {
+  /**
+   * Resolves when no unprepared branch is open, or with a warning after `timeoutMs` (default 30 s). The handler keeps
+   * serving, and also accepts new branches, so first stop routing new transactions to this instance.
+   * @throws the reason of `signal`, if that is aborted
+   */
+  drain(options?: CallOptions): Promise<void>;
+}
+
 /** Handles HTTP requests from transaction coordinators. */
-export interface ParticipantHandler {
+export interface ParticipantHandler extends AddedMethods<DrainMethod> {
   (request: Request): Promise<Response>;
   /** Rolls back all open branches that are not prepared. */
   close(): Promise<void>;
@@ -99,6 +118,7 @@ const MAX_BRANCHES = 1_000;
  * ```ts
  * const handler = participantHandler(postgres("stock", pool), {
  *   secret: process.env.STOCK_SECRET,
+ *   atomicCalls: true,
  *   work: async (db, { path, body }) => await reserve(db, body),
  * });
  * http.createServer(nodeListener(handler)).listen(8080);
@@ -111,7 +131,10 @@ export function participantHandler<Handle>(
   validParticipant(participant, "participantHandler", "participant");
   options = checkOptions("participantHandler", options, HANDLER);
   const service = new Service(participant, options);
-  return Object.assign((request: Request) => service.handle(request), { close: () => service.close() });
+  return Object.assign((request: Request) => service.handle(request), {
+    drain: (call?: CallOptions) => service.drain(call),
+    close: () => service.close(),
+  });
 }
 
 /** A request whose signature and timestamp have been verified. */
@@ -122,6 +145,8 @@ interface VerifiedRequest {
   readonly body: Readonly<Record<string, unknown>>;
   readonly call: CallOptions;
   readonly usesTokens: boolean;
+  /** The time until the transaction times out, if the coordinator has sent it. */
+  readonly remainingMs: number | undefined;
 }
 
 class Service<Handle> {
@@ -140,6 +165,7 @@ class Service<Handle> {
     {
       secret,
       work,
+      atomicCalls,
       basePath = "",
       windowMs = WINDOW_MS,
       idleMs = DEFAULT_IDLE_MS,
@@ -158,7 +184,7 @@ class Service<Handle> {
     this.#startedAt = now();
     // A request's timestamp may be up to `windowMs` ahead of or behind this clock, so the request can be accepted for
     // twice that long.
-    this.#branches = new Branches(participant, { idleMs, maxBranches, rememberMs: 2 * windowMs + idleMs });
+    this.#branches = new Branches(participant, { idleMs, maxBranches, atomicCalls, rememberMs: 2 * windowMs + idleMs });
   }
 
   async handle(request: Request): Promise<Response> {
@@ -185,6 +211,17 @@ class Service<Handle> {
       if (isAuthenticated) return await this.#signedResponse(signature, status, bytes);
       return new Response(bytes, { status, headers: { "content-type": "application/json" } });
     }
+  }
+
+  async drain(options: CallOptions = {}): Promise<void> {
+    const { timeoutMs = TIMEOUT_MS, signal } = checkOptions("handler.drain", options, is.CALL);
+    const open = await this.#branches.drain(timeoutMs, signal);
+    if (open === 0) return;
+    warn(
+      `${this.#participant.name}: drain() ended after ${timeoutMs} ms with unprepared branches (${open}), whose transactions abort ` +
+        "if this instance stops: stop routing new transactions to it first, or raise timeoutMs",
+      "QUORATE_OPEN_BRANCHES",
+    );
   }
 
   async close(): Promise<void> {
@@ -220,6 +257,7 @@ class Service<Handle> {
     const body = decodeBody(bytes);
     if (typeof body !== "object" || body === null) throw invalidArgument("the request body is not a JSON object");
     const timeoutMs = Number(request.headers.get(HEADERS.timeoutMs) ?? TIMEOUT_MS);
+    const remainingMs = request.headers.get(HEADERS.transactionTimeoutMs) ?? "";
     return {
       path,
       timestamp,
@@ -229,10 +267,12 @@ class Service<Handle> {
       // the result.
       call: { timeoutMs: timeoutMs > 0 ? timeoutMs : TIMEOUT_MS },
       usesTokens: request.headers.has(HEADERS.branchTokens),
+      remainingMs: /^\d+$/.test(remainingMs) ? Number(remainingMs) : undefined,
     };
   }
 
-  async #execute({ path, timestamp, idempotencyKey, body, call, usesTokens }: VerifiedRequest): Promise<object> {
+  async #execute(request: VerifiedRequest): Promise<object> {
+    const { path, timestamp, idempotencyKey, body, call, usesTokens, remainingMs } = request;
     if (path === IN_DOUBT_PATH) return { transactions: await this.#participant.inDoubt(call) };
     const { records } = this.#participant;
     const recordOperation = parseRecordOperationPath(path);
@@ -255,7 +295,7 @@ class Service<Handle> {
             `the request timestamp ${timestamp} is from before the service was started (${this.#startedAt})`,
           );
         }
-        return { branchToken: await this.#branches.begin(transaction, call, usesTokens) };
+        return { branchToken: await this.#branches.begin(transaction, call, usesTokens, remainingMs) };
       case "call":
         return await this.#call(transaction, idempotencyKey, body, inBranch);
       case "prepare":

@@ -36,7 +36,8 @@ export interface ServiceRequest {
   readonly body: Uint8Array<ArrayBuffer>;
   /** The participant and operation for error messages, such as `stock: prepare`. */
   readonly description: string;
-  readonly headers?: Readonly<Record<string, string>>;
+  /** Called for each attempt. */
+  readonly headers?: () => Readonly<Record<string, string>>;
   readonly affinity?: Affinity | undefined;
   readonly onAttempt?: () => void;
   /** Receives the body of an error that the service has signed. */
@@ -116,7 +117,7 @@ export class ServiceClient {
         method: "POST",
         redirect: "error",
         headers: {
-          ...request.headers,
+          ...request.headers?.(),
           "content-type": "application/json",
           [HEADERS.timestamp]: String(timestamp),
           [HEADERS.idempotencyKey]: idempotencyKey,

@@ -26,6 +26,8 @@ export const HEADERS = {
   timeoutMs: "quorate-timeout-ms",
   /** On `begin`: the coordinator will repeat the branch token. It is a header because services may require an empty body. */
   branchTokens: "quorate-branch-tokens",
+  /** On `begin`: the time until the whole transaction times out. `timeoutMs` may be that of one request. */
+  transactionTimeoutMs: "quorate-transaction-timeout-ms",
 } as const;
 
 /** Operations on a transaction branch. */

@@ -2,6 +2,7 @@
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { Kv } from "../../kv/kv.ts";
+import { callEnded } from "../errors.ts";
 import { InFlightCalls } from "../handle-calls.ts";
 import type { Participant } from "../participant.ts";
 import { type StoreParticipant, storeParticipant } from "./store-participant.ts";
@@ -59,6 +60,15 @@ export function kvParticipant<In, Out>(
         prepare: (vote) => finish(() => branch.prepare(vote)),
         commitAlone: (vote) => finish(() => branch.commitAlone(vote)),
         rollback,
+        async savepoint() {
+          const undo = branch.markWrites();
+          const ownCalls = new InFlightCalls(callEnded);
+          return {
+            handle: new TransactionKv(Promise.resolve(branch), kv.scope, ownCalls, options),
+            release: () => ownCalls.drain(),
+            rollback: () => ownCalls.drain().then(undo),
+          };
+        },
       };
     },
     commit: (transaction, call) => store.commit(transaction, call),

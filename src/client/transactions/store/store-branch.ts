@@ -93,7 +93,9 @@ export class StoreBranch implements Branch<StoreBranch> {
   /** The mod revision of each key that was read, or 0 if the key did not exist. */
   readonly #reads = new Map<ByteString, number>();
   readonly #ranges: { readonly range: KeyRange; readonly revision: number }[] = [];
-  readonly #writes = new Map<ByteString, BufferedWrite>();
+  #writes = new Map<ByteString, BufferedWrite>();
+  /** Whether the branch may hold the write lock of a key whose write was undone. */
+  #hasSpareLocks = false;
   /** The locks that this branch holds, with the revision at which each was created. */
   readonly #held = new Map<ByteString, number>();
   #lease: Promise<LeaseId> | null = null;
@@ -190,6 +192,15 @@ export class StoreBranch implements Branch<StoreBranch> {
     return (rangeAt(responses, 0).kvs[0] ?? rangeAt(responses, 1).kvs[0])?.value ?? null;
   }
 
+  /** Returns a function that discards all later writes. Reads and locks remain, so the reason for a refusal still holds at the commit. */
+  markWrites(): () => void {
+    const writes = new Map(this.#writes);
+    return () => {
+      this.#writes = writes;
+      this.#hasSpareLocks = this.#held.size > 0;
+    };
+  }
+
   /** Commits `submissions` with this branch. */
   attach(submissions: AttachedSubmissions): void {
     if (this.#isWorkFinished) throw transactionEnded();
@@ -244,7 +255,9 @@ export class StoreBranch implements Branch<StoreBranch> {
       write === null ? deleteOp(key) : putOp(key, write.value, write.lease),
     );
     const staged = this.#submissions?.writes ?? [];
-    if (writes.length + staged.length > 0) await this.#transact([...writes, ...locked], ctx, [], staged);
+    // The validation of a read-only branch would wait for the branch's own write locks.
+    if (writes.length + staged.length > 0 || this.#hasSpareLocks)
+      await this.#transact([...writes, ...locked], ctx, [], staged);
     // A single read is already a consistent snapshot, so only multiple reads need validation.
     else if (this.#readCount > 1) await this.#validateReadOnly(ctx);
     void this.#release();

@@ -9,6 +9,7 @@ import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../cont
 import { encodeWith } from "../../kv/codec.ts";
 import { OrderedIds } from "../../kv/ordered-ids.ts";
 import type { Staging } from "../../kv/staging.ts";
+import { parseInput } from "../../kv/standard-schema.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { SharedState } from "../../session/shared-state.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
@@ -31,7 +32,6 @@ import type { Job, TaskReference } from "./state/record.ts";
 import { absentTask } from "./state/stage.ts";
 import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
 import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
-import { parseInput } from "./store/schema.ts";
 import { changeOf } from "./store/stored-task.ts";
 import { isKeyMissing } from "./store/task-cipher.ts";
 import { JOB, StoredInput } from "./store/task-codec.ts";

@@ -143,7 +143,7 @@ export class ScriptRun {
 /** Whether a call was rejected because the handler's run has ended. */
 export function endsRun({ signal }: Pick<DurableContext, "signal">, error: unknown): boolean {
   if (!(error instanceof QuorateError) || hasCode(error, "INVALID_ARGUMENT", "MALFORMED")) return false;
-  return error.code === "ABORTED" || hasCode(signal.reason, error.code);
+  return error.code === "ABORTED" || (signal.reason instanceof QuorateError && signal.reason.code === error.code);
 }
 
 /** A stack is stored, and its paths would make a seed's run depend on the directory. */

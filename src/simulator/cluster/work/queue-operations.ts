@@ -22,7 +22,7 @@ const MAX_DELAY_MS = 400;
 const POLL_MS = 300;
 const RETRY_DELAY_MS = 60;
 /** Error codes that mean that the claim was lost or that the outcome of a write is unknown. */
-const LOST: readonly string[] = ["FENCED", "SESSION_LOST", "OUTCOME_UNKNOWN"];
+const LOST = ["FENCED", "SESSION_LOST", "OUTCOME_UNKNOWN"] as const;
 
 /** Returns the run's work plan. Throws if the run has none. */
 export function workPlanOf({ shared }: ClientContext): WorkPlan {

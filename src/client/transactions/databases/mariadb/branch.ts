@@ -23,7 +23,7 @@ import {
 } from "../errors.ts";
 import type { PreparedBranches } from "../missing-branches.ts";
 import { checkQuery } from "../options.ts";
-import { type BranchHost, SqlBranch } from "../sql-branch.ts";
+import { type BranchHost, SAVEPOINT, SqlBranch } from "../sql-branch.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
 import { ErrorNumber, errorNumber, isConflict, isStatementTimeout, type MariadbResult } from "./driver.ts";
 import { ownerLock } from "./owner-lock.ts";
@@ -66,7 +66,7 @@ const ESCAPED: readonly string[] = ["\0", "\b", "\t", "\n", "\r", "\x1a", '"', "
 /** Counts the rows that the session has changed so far, including changes by functions and triggers. */
 const CHANGES = "SHOW SESSION STATUS WHERE Variable_name IN ('Handler_write', 'Handler_update', 'Handler_delete')";
 
-export class MariadbBranch extends SqlBranch implements Branch<MariadbHandle> {
+export class MariadbBranch extends SqlBranch<MariadbHandle> implements Branch<MariadbHandle> {
   readonly handle: MariadbHandle;
   readonly #host: MariadbBranchHost;
   readonly #session: MariadbSession;
@@ -153,6 +153,7 @@ export class MariadbBranch extends SqlBranch implements Branch<MariadbHandle> {
       if (!READS.test(sql)) this.#changesBefore = null;
       else if (this.#statementCount === 0) this.#changesBefore = await this.#changes(ctx);
       this.#statementCount++;
+      if (this.isSavepointDue) await this.setDueSavepoint(ctx);
       try {
         return await ctx.race(this.#session.query(query, values));
       } finally {
@@ -264,6 +265,14 @@ export class MariadbBranch extends SqlBranch implements Branch<MariadbHandle> {
     const cause = errorNumber(error) === ErrorNumber.wrongState ? (this.#lastError ?? error) : error;
     if (isConflict(errorNumber(error) ?? 0)) return conflict(description, error);
     return isError(cause) && "retryable" in cause ? cause : refused(description, cause);
+  }
+
+  protected setSavepoint(): Promise<unknown> {
+    return this.#session.query(SAVEPOINT);
+  }
+
+  protected async rollBackToSavepoint(): Promise<void> {
+    this.#guard.observe(await this.#session.rollBack(`ROLLBACK TO ${SAVEPOINT}`));
   }
 
   /** Rolls back and releases the session. Returns false if that failed, and the connection was closed instead. */

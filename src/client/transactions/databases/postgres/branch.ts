@@ -23,7 +23,7 @@ import {
 } from "../errors.ts";
 import type { PreparedBranches } from "../missing-branches.ts";
 import { checkQuery } from "../options.ts";
-import { type BranchHost, SqlBranch } from "../sql-branch.ts";
+import { type BranchHost, SAVEPOINT, SqlBranch } from "../sql-branch.ts";
 import type { BackendProcess } from "./backend.ts";
 import { isConflict, isOutcomeUnknown, type PostgresResult, SqlState, sqlState } from "./driver.ts";
 import { CancelledWait } from "./replication.ts";
@@ -33,6 +33,7 @@ import {
   type Activity,
   globalId,
   isControl,
+  isSetTransaction,
   mentions,
   PIN,
   SHOW_WARNINGS,
@@ -75,7 +76,7 @@ export interface PostgresBranchHost extends BranchHost {
   ): Promise<"prepared" | "unknown">;
 }
 
-export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> {
+export class PostgresBranch extends SqlBranch<PostgresHandle> implements Branch<PostgresHandle> {
   readonly handle: PostgresHandle;
   irreversibleChanges: string | null = null;
   readonly #host: PostgresBranchHost;
@@ -87,6 +88,7 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
   #statementCount = 0;
   #hasWritten = false;
   #hasNotified = false;
+  #hasSavepoint = false;
   /** Whether a statement that ends the transaction has been sent. */
   #isEnding = false;
 
@@ -168,6 +170,7 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
         );
       }
       this.#statementCount++;
+      if (this.isSavepointDue && !isSetTransaction(sql)) await this.setDueSavepoint(ctx);
       this.#hasNotified ||= mentions(sql, "notify", "pg_notify", "listen", "unlisten");
       if (mentions(sql, "dblink_exec"))
         this.irreversibleChanges = "dblink_exec may have committed on its own connection";
@@ -268,6 +271,17 @@ export class PostgresBranch extends SqlBranch implements Branch<PostgresHandle> 
       default:
         return refused(description, error);
     }
+  }
+
+  protected async setSavepoint(): Promise<void> {
+    // Savepoints nest, and each one that has written holds a lock until it is released.
+    await this.#session.results(this.#hasSavepoint ? `RELEASE ${SAVEPOINT}; ${SAVEPOINT}` : SAVEPOINT);
+    this.#hasSavepoint = true;
+  }
+
+  protected async rollBackToSavepoint(): Promise<void> {
+    await this.#session.query(`ROLLBACK TO ${SAVEPOINT}`);
+    this.#firstError = null;
   }
 
   protected async rollBackAndRelease(ctx: OperationContext): Promise<void> {

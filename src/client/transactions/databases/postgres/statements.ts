@@ -128,6 +128,12 @@ export function isControl(text: string, backslashEscapes = false): boolean {
   return false;
 }
 
+/** Whether the text only sets the transaction's characteristics, which a subtransaction cannot do. */
+export function isSetTransaction(text: string): boolean {
+  const statements = statementsOf(text, { dialect: "postgres", backslashEscapes: false });
+  return statements.every((statement) => headOf(statement).startsWith("set transaction "));
+}
+
 /** Whether a routine has a BEGIN ATOMIC body that continues after the first semicolon. */
 function opensBody(statement: Statement): boolean {
   let depth = 0;

@@ -23,6 +23,7 @@ import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../../c
 import { readKeys } from "../../../kv/multi-read.ts";
 import { identifier } from "../../../kv/names.ts";
 import { comparison, deleteOp, isCreatedAt, putOp } from "../../../kv/requests.ts";
+import { parseInput } from "../../../kv/standard-schema.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../session/errors.ts";
 import { SharedState } from "../../../session/shared-state.ts";
@@ -44,7 +45,6 @@ import {
 } from "../state/step-format.ts";
 import { openArchive } from "../store/archive-reader.ts";
 import { SUBMIT, type SubmitOptions } from "../store/options.ts";
-import { parseInput } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { rejectUnique } from "../store/unique-options.ts";
 import { checkMessageKeys } from "./key-check.ts";

@@ -3,8 +3,9 @@
  * `RunningTask` and `RunningStep` may gain members. Add one by extending `AddedMethods<{ name(): Result }>`.
  */
 
+import type { AddedMethods } from "../../../../shared/arguments/added-methods.ts";
 import type { Encoded } from "../../../kv/codec.ts";
-import type { AddedMethods, HandlerArgument } from "../../handler-argument.ts";
+import type { HandlerArgument } from "../../handler-argument.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
 import type { TaskReference } from "../state/record.ts";
 import type { ChildOptions, ChildTaskType, DurableContext, TaskReceiveOptions, TaskStepContext } from "./context.ts";

@@ -15,6 +15,7 @@ import { delay, period } from "../../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import type { Codec } from "../../../kv/codec.ts";
 import { identifier } from "../../../kv/names.ts";
+import { type StandardSchema, standardSchema } from "../../../kv/standard-schema.ts";
 import type { ShutdownPolicy } from "../../attempts/life-cycle.ts";
 import type { DebounceOptions } from "../../debounce.ts";
 import { type HandlerRetry, handlerRetry } from "../../handler-retry.ts";
@@ -22,7 +23,7 @@ import { shutdownPolicy } from "../../option-rules.ts";
 import { SEND } from "../../queue/store/send-options.ts";
 import type { Join, TaskReference } from "../state/record.ts";
 import { dependencyList } from "./dependencies.ts";
-import { type StandardSchema, schemasByName, standardSchema } from "./schema.ts";
+import { schemasByName } from "./schema.ts";
 import { STEP_DEFAULTS, type TaskStepDefaults } from "./step-defaults.ts";
 import { type UniqueOptions, uniqueOptions } from "./unique-options.ts";
 

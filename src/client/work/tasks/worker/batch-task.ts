@@ -1,10 +1,10 @@
 /** What a batch handler of tasks receives. */
 
+import type { AddedMethods } from "../../../../shared/arguments/added-methods.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { SnoozeError } from "../../../context/snooze.ts";
 import { allowAssignment } from "../../added-members.ts";
 import type { BatchResults } from "../../batches/results.ts";
-import type { AddedMethods } from "../../handler-argument.ts";
 import type { TaskContext, TaskGuard } from "../steps/attempt-context.ts";
 import { type InfoMethods, TASK_INFO, type TaskInfo } from "../steps/task-info.ts";
 import type { WorkflowContext } from "../steps/workflow-context.ts";

@@ -1,6 +1,7 @@
 /** The consumer and settings that a task worker shares with its runner and settler. */
 
 import type { ErrorClasses } from "../../../context/guesses/error-classes.ts";
+import type { StandardSchema } from "../../../kv/standard-schema.ts";
 import type { TaskMetrics } from "../../../telemetry/task-metrics.ts";
 import type { Policy } from "../../attempts/life-cycle.ts";
 import type { HandlerRetry } from "../../handler-retry.ts";
@@ -13,7 +14,6 @@ import type { Job } from "../state/record.ts";
 import type { ReplayOptions } from "../state/replay-options.ts";
 import type { TaskStepFailed } from "../steps/failure-event.ts";
 import type { KeepLatest, KeyLimits, TaskOptions, TypeLimits } from "../store/options.ts";
-import type { StandardSchema } from "../store/schema.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Settings } from "../store/type-settings.ts";
 

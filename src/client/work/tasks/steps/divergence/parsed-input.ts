@@ -12,9 +12,9 @@
  */
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../../context/error-message.ts";
+import { parseInput, type StandardSchema } from "../../../../kv/standard-schema.ts";
 import { checkSize } from "../../state/record.ts";
 import { valueOf } from "../../state/step-format.ts";
-import { parseInput, type StandardSchema } from "../../store/schema.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { warnInputKept, warnInputNotStored } from "../step-warnings.ts";
 

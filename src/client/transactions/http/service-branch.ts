@@ -1,0 +1,98 @@
+/**
+ * One branch at a service. It decides whether the branch may still commit after a call has failed, or after the
+ * transaction's deadline. The caller runs its methods one at a time.
+ */
+
+import { hasCode } from "../../../errors.ts";
+import { warnOnce } from "../../../shared/arguments/warning.ts";
+import type { CallOptions } from "../../connection/store.ts";
+import { partiallyCommitted } from "../errors.ts";
+import type { Branch, PreparedVote, Savepoint, TransactionName } from "../participant.ts";
+import { callNotUndone, commitTooLate } from "./errors.ts";
+
+export interface ServiceBranchOptions {
+  readonly participant: string;
+  readonly transaction: TransactionName;
+  readonly atomicCalls: boolean | undefined;
+  /** When the transaction times out, on the clock of `performance.now()`. Infinity if the coordinator has not said. */
+  readonly deadline: number;
+}
+
+/** The undo gets its own timeout, because the call may have failed by using up the request's. */
+const UNDO = { timeoutMs: 10_000 };
+
+export class ServiceBranch<Handle> {
+  readonly #branch: Branch<Handle>;
+  readonly #options: ServiceBranchOptions;
+  #hasFailedCall = false;
+  /** Why the branch can only abort. */
+  #refusal: Error | null = null;
+
+  constructor(branch: Branch<Handle>, options: ServiceBranchOptions) {
+    this.#branch = branch;
+    this.#options = options;
+  }
+
+  async call<T>(work: (handle: Handle) => Promise<T>): Promise<T> {
+    if (this.#refusal !== null) throw this.#refusal;
+    const isAtomic = this.#options.atomicCalls === true;
+    const savepoint = isAtomic ? await this.#branch.savepoint?.() : undefined;
+    try {
+      const result = await work((savepoint ?? this.#branch).handle);
+      await savepoint?.release();
+      return result;
+    } catch (error) {
+      this.#hasFailedCall = true;
+      if (isAtomic) this.#refusal = await this.#undo(savepoint, error);
+      throw error;
+    }
+  }
+
+  async prepare(call: CallOptions): Promise<PreparedVote> {
+    await this.#admitCommit(call);
+    return await this.#branch.prepare(call);
+  }
+
+  /**
+   * After the deadline, the coordinator has reported an unknown outcome, and the application may have checked the data.
+   * A vote needs no such check, because only the coordinator's decision commits it.
+   */
+  async commitAlone(call: CallOptions): Promise<void> {
+    const remainingMs = Math.ceil(this.#options.deadline - performance.now());
+    if (remainingMs <= 0) this.#refusal ??= commitTooLate(this.#options.transaction, -remainingMs);
+    await this.#admitCommit(call);
+    const isLimited = remainingMs < (call.timeoutMs ?? Number.POSITIVE_INFINITY);
+    await this.#branch.commitAlone(isLimited ? { ...call, timeoutMs: remainingMs } : call);
+  }
+
+  rollback(call: CallOptions): Promise<void> {
+    return this.#branch.rollback(call);
+  }
+
+  /** Returns null if the call is undone, and otherwise the error for the branch's later requests. */
+  async #undo(savepoint: Savepoint<Handle> | undefined, failure: unknown): Promise<Error | null> {
+    const problem = await (savepoint?.rollback(UNDO).then(
+      () => null,
+      (error: unknown) => error ?? "unknown",
+    ) ?? "the participant has no savepoints");
+    const { irreversibleChanges } = this.#branch;
+    if (irreversibleChanges) return partiallyCommitted(irreversibleChanges, failure);
+    if (problem === null) return null;
+    // A deadlock can end a database's whole transaction. It stays a conflict, so that `attempts` retries it.
+    return hasCode(failure, "CONFLICT") ? failure : callNotUndone(this.#options.transaction, failure, problem);
+  }
+
+  async #admitCommit(call: CallOptions): Promise<void> {
+    if (this.#refusal !== null) {
+      await this.#branch.rollback(call);
+      throw this.#refusal;
+    }
+    const { participant, atomicCalls } = this.#options;
+    if (!this.#hasFailedCall || atomicCalls !== undefined) return;
+    warnOnce(
+      `${participant}: a transaction commits although one of its calls failed, so whatever that call wrote commits too: ` +
+        "give participantHandler { atomicCalls: true } to undo failed calls, or false to keep their writes",
+      "QUORATE_FAILED_CALL",
+    );
+  }
+}
