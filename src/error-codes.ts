@@ -162,7 +162,8 @@ export type BuiltInErrorCode =
   | "PROCESS_DIED"
   | "ENCRYPTION_KEY_MISSING"
   | "DECRYPTION_FAILED"
-  | "NOT_ENCRYPTED";
+  | "NOT_ENCRYPTED"
+  | "REFUSED";
 
 /**
  * The `code` of a `QuorateError`. Editors complete the known codes, and any other string is valid too, because

@@ -18,6 +18,10 @@ const RATES = {
   restart: 4,
   slowStatement: 10,
   failedStatement: 10,
+  /** A call writes, and then throws. */
+  failedCall: 10,
+  /** The proxy holds every copy of a sole participant's commit, for a moment or beyond the transaction's timeout. */
+  heldCommit: 30,
 };
 export type Fault = keyof typeof RATES;
 export const FAULTS = Object.keys(RATES) as Fault[];

@@ -59,8 +59,17 @@ export function database(name: string, { timeline }: MemoryWorld, dice: Dice): R
           if (!dice.fault("failedStatement")) return result;
           throw new QuorateError("OUTCOME_UNKNOWN", GrpcStatus.unknown, "the connection was lost");
         });
+      const handle = { insert: (row: string) => inOrder(false, () => session.writes.push(row)) };
       return {
-        handle: { insert: (row: string) => inOrder(false, () => session.writes.push(row)) },
+        handle,
+        savepoint: async () => {
+          const { length } = session.writes;
+          const undo = (): void => {
+            if (dice.fault("failedStatement", 3)) throw new Error("the savepoint does not exist");
+            session.writes.length = length;
+          };
+          return { handle, release: async () => undefined, rollback: () => inOrder(false, undo) };
+        },
         prepare: () =>
           end(() => {
             if (session.writes.length === 0) return "readOnly" as const;
@@ -120,7 +129,7 @@ export function database(name: string, { timeline }: MemoryWorld, dice: Dice): R
   };
 }
 
-/** The production store participant, on a store of its own. */
+/** The production store participant, on a store of its own. Releases before 0.8 have no `kvParticipant`. */
 export function store(name: string, world: MemoryWorld): Resource {
   const server = new MemoryServer(world.client().store.clock);
   const keys = (prefix: string) => {
@@ -130,10 +139,14 @@ export function store(name: string, world: MemoryWorld): Resource {
   let inserts = 0;
   return {
     connect: ({ store: { clock, random } }, library) => ({
-      participant: library.storeParticipant(name, { store: new MemoryStore(server, { clock, random }) }),
+      participant: (library.kvParticipant ?? library.storeParticipant)(
+        name,
+        new library.Quorate(new MemoryStore(server, { clock, random })).kv,
+      ),
       disconnect: () => undefined,
     }),
-    insert: (handle, row) => handle["write"](`row/${++inserts}`, { value: row, lease: 0n }, null),
+    insert: (handle, row) =>
+      handle["put"]?.(`row/${++inserts}`, row) ?? handle["write"](`row/${++inserts}`, { value: row, lease: 0n }, null),
     rows: () => keys("row/").map(({ value }) => value),
     inDoubt: () => [...keys("txn/branch/"), ...keys("txn/write/")].map(({ key }) => key),
     open: () => [],

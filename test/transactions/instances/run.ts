@@ -3,15 +3,18 @@ import { MemoryWorld } from "../../../src/client/connection/testing/memory-world
 import { seeded } from "../../support/seeded.ts";
 import { type Call, diceOf, FAULTS, type Fault, type Library, type Plan, planTransaction, SERVICES } from "./plan.ts";
 import { database, store } from "./resources.ts";
-import { SECRET, Service } from "./service.ts";
+import { FAILED_ROW, SECRET, Service } from "./service.ts";
 import { virtualGlobals } from "./virtual-globals.ts";
 
 const TRANSACTIONS = 8;
+const TIMEOUT_MS = 30_000;
 /** Longer than the proxy holds a copy of a request. */
 const QUIET_MS = 25_000;
 const RECOVERY_MS = 60_000;
 /** Longer than a handler keeps an idle branch. */
 const IDLE_MS = 120_000;
+/** Covers the statements that a database is still executing at a transaction's timeout. */
+const SETTLE_MS = 5_000;
 
 export interface Setup {
   readonly coordinator: Library;
@@ -25,6 +28,8 @@ interface Result extends Plan {
   /** `committed`, or the error's code. */
   readonly outcome: string;
   readonly succeeded: readonly Call[];
+  /** The rows that a check after an unknown outcome has found. */
+  readonly checked: readonly string[] | null;
 }
 
 export async function runSeed(seed: number, { coordinator, handlers, faults = FAULTS, maxInstances = 3 }: Setup) {
@@ -46,10 +51,13 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
     return coordinator.httpParticipant(name, `http://${name}.invalid`, options);
   });
   const q = new coordinator.Quorate(world.client().store, dice.pick([{}, { defaults: "0.7" }]));
+  const all = (what: "rows" | "inDoubt" | "open") => services.flatMap(({ resource }) => resource[what]());
 
   async function transact(plan: Plan): Promise<Result> {
     await sleep(plan.startMs);
     const succeeded: Call[] = [];
+    const startedAt = clock.now();
+    let workMs = 0;
     let name = "";
     const work = async (tx): Promise<void> => {
       name = tx.name;
@@ -64,15 +72,21 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
       };
       if (plan.isConcurrent) await Promise.all(plan.calls.map(send));
       else for (const call of plan.calls) await send(call);
+      workMs = clock.now() - startedAt;
     };
-    const error = await q.transaction(work, { protocol: plan.protocol }).catch((thrown) => thrown);
+    const error = await q
+      .transaction(work, { protocol: plan.protocol, timeoutMs: TIMEOUT_MS })
+      .catch((thrown) => thrown);
     log(`${name}: ${error?.message ?? "committed"}`);
-    return { ...plan, name, succeeded, outcome: error === undefined ? "committed" : error.code };
+    const outcome = error === undefined ? "committed" : error.code;
+    if (outcome !== "OUTCOME_UNKNOWN") return { ...plan, name, succeeded, outcome, checked: null };
+    // A service counts the timeout from the arrival of `begin`, which was at some time during the work.
+    await sleep(Math.max(0, startedAt + TIMEOUT_MS - clock.now()) + workMs + SETTLE_MS);
+    return { ...plan, name, succeeded, outcome, checked: all("rows") };
   }
 
   const results = await world.runUntil(Promise.all(plans.map(transact)));
   dice.stopFaults();
-  const all = (what: "rows" | "inDoubt" | "open") => services.flatMap(({ resource }) => resource[what]());
   await world.advance(QUIET_MS);
   for (let ms = 0; ms < RECOVERY_MS && all("inDoubt").length > 0; ms += 1_000) await world.advance(1_000);
   await world.runUntil(q.close());
@@ -80,6 +94,7 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
 
   const violations = [
     ...results.flatMap((result) => violationsOf(result, all("rows"))),
+    ...(all("rows").includes(FAILED_ROW) ? ["failed call: its write has committed"] : []),
     ...all("inDoubt").map((name) => `in doubt: ${name}`),
     ...all("open").map((name) => `never rolled back: ${name}`),
   ];
@@ -88,7 +103,10 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
 }
 
 /** A call that failed may still have run, so a commit may contain its row. */
-function violationsOf({ name, protocol, outcome, calls, succeeded }: Result, rows: readonly string[]): string[] {
+function violationsOf(
+  { name, protocol, outcome, calls, succeeded, checked }: Result,
+  rows: readonly string[],
+): string[] {
   const stored = rows.filter((row) => calls.some((call) => call.row === row));
   const expected = succeeded.filter(({ path }) => path === "insert").map(({ row }) => row);
   const isWhole = expected.every((row) => stored.includes(row));
@@ -97,6 +115,11 @@ function violationsOf({ name, protocol, outcome, calls, succeeded }: Result, row
     "repeated call": new Set(stored).size < stored.length,
     "false commit": outcome === "committed" && stored.length === 0 && !isWhole,
     "false abort": outcome === "TRANSACTION_ABORTED" && stored.length > 0,
+    "late commit":
+      checked !== null &&
+      new Set(calls.map(({ service }) => service)).size === 1 &&
+      protocol === "2pc" &&
+      stored.some((row) => !checked.includes(row)),
     "unexpected error": !["committed", "TRANSACTION_ABORTED", "OUTCOME_UNKNOWN"].includes(outcome),
   };
   const facts = `${name} (${protocol}) reported ${outcome}, inserted [${expected.join()}] and stored [${stored.join()}]`;

@@ -4,6 +4,8 @@ import type { Dice, Library } from "./plan.ts";
 import type { Resource } from "./resources.ts";
 
 export const SECRET = "a secret for this test only";
+/** What a call writes before it throws. */
+export const FAILED_ROW = "failed";
 /** A misrouted call usually aborts its transaction, which hides the rarer case of a second branch that is asked to vote. */
 const WEIGHTS = { begin: 3, call: 0.5, prepare: 3, "commit-alone": 4 };
 
@@ -33,6 +35,7 @@ export class Service {
   requests = 0;
   readonly #env: Environment;
   readonly #instances: (Instance | null)[];
+  readonly #heldCommits = new Map<string, Promise<void> | null>();
   readonly #routes = new Map<string, { instance: number; readonly messages: Message[] }>();
 
   constructor(env: Environment, resource: Resource, instances: number) {
@@ -63,6 +66,7 @@ export class Service {
     const route = this.#routes.get(transaction) ?? { instance: any(), messages: [] };
     if (transaction !== "") this.#routes.set(transaction, route);
     route.messages.push(message);
+    if (message.url.endsWith("/commit-alone")) await this.#holdCommit(transaction);
     const weight = WEIGHTS[message.url.split("/").at(-1)] ?? 1;
     let target = route.instance;
     if (dice.fault("reroute", weight) || this.#instances[target] === null) {
@@ -78,6 +82,13 @@ export class Service {
     if (!dice.fault("loseResponse")) return response;
     log(`the response to ${message.url} is lost`);
     return null;
+  }
+
+  #holdCommit(transaction: string): Promise<void> | null | undefined {
+    const { dice, sleep } = this.#env;
+    if (!this.#heldCommits.has(transaction))
+      this.#heldCommits.set(transaction, dice.fault("heldCommit") ? sleep(dice.pick([2_000, 50_000])) : null);
+    return this.#heldCommits.get(transaction);
   }
 
   async #repeat(target: number, messages: readonly Message[]): Promise<void> {
@@ -111,13 +122,18 @@ export class Service {
   }
 
   #start(): Instance {
-    const { world, handlers } = this.#env;
+    const { world, handlers, dice } = this.#env;
     const client = world.client();
     const { participant, disconnect } = this.resource.connect(client, handlers);
     const handler = handlers.participantHandler(participant, {
       secret: SECRET,
+      ...("serviceOperations" in handlers && { atomicCalls: true }),
       work: async (handle, { path, body }) => {
         if (path === "refuse") throw new Error("refused by the service");
+        if (dice.fault("failedCall", 2)) {
+          await this.resource.insert(handle, FAILED_ROW);
+          throw new Error("failed after a write");
+        }
         if (path === "insert") await this.resource.insert(handle, body as string);
         return body;
       },

@@ -81,3 +81,15 @@ describe("compared with 0.7", { skip: missingHistory(RELEASE) }, () => {
     });
   }
 });
+
+test("the same search finds the failed calls and late commits of 0.8", {
+  skip: missingHistory("b6b928be"),
+}, async () => {
+  const old = await importEntryPoint<Library>(checkOut("b6b928be", ["src", "package.json"]), "./core");
+  const missed = new Set(["failed call", "late commit"]);
+  for (let seed = 1; seed <= GATE_SEEDS && missed.size > 0; seed++) {
+    const { violations } = await runSeed(seed, { coordinator: old, handlers: old });
+    for (const violation of violations) missed.delete(violation.split(":")[0]);
+  }
+  assert.deepEqual([...missed], []);
+});
