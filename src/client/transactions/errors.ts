@@ -17,22 +17,24 @@
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 
-export function transactionAborted(cause: unknown): QuorateError {
+/** @param unanswered the participants that had not responded, if the transaction timed out */
+export function transactionAborted(cause: unknown, unanswered: readonly string[] = []): QuorateError {
   const reason = isError(cause) ? cause.message : String(cause);
   return new QuorateError(
     "TRANSACTION_ABORTED",
     GrpcStatus.aborted,
-    `the transaction was aborted, nothing of it was done: ${reason}`,
+    `the transaction was aborted, nothing of it was done: ${reason}${waitingFor(unanswered)}`,
     { cause, retryable: cause instanceof QuorateError && cause.retryable },
   );
 }
 
-export function outcomeUnknown(name: string, cause: unknown): QuorateError {
+export function outcomeUnknown(name: string, cause: unknown, unanswered: readonly string[] = []): QuorateError {
   return new QuorateError(
     "OUTCOME_UNKNOWN",
     GrpcStatus.unknown,
     `the outcome of the transaction ${name} is unknown; it either committed or aborted as a whole: ` +
-      "check for its writes before retrying, and do so within the new transaction, because the commit may still be in flight",
+      "check for its writes before retrying, and do so within the new transaction, because the commit may still be in flight" +
+      waitingFor(unanswered),
     { cause, retryable: false },
   );
 }
@@ -74,11 +76,15 @@ export function notPrepared(name: string, participants: readonly string[]): Quor
 }
 
 /** @param description describes the changes that remain, for the error message */
-export function partiallyCommitted(description: string, cause?: unknown): QuorateError {
+export function partiallyCommitted(
+  description: string,
+  cause?: unknown,
+  unanswered: readonly string[] = [],
+): QuorateError {
   return new QuorateError(
     "PARTIALLY_COMMITTED",
     GrpcStatus.dataLoss,
-    `the transaction failed and cannot be rolled back completely: ${description}; check and repair that data before retrying`,
+    `the transaction failed and cannot be rolled back completely: ${description}; check and repair that data before retrying${waitingFor(unanswered)}`,
     { cause, retryable: false },
   );
 }
@@ -102,4 +108,8 @@ export function malformed(key: string, cause?: unknown): QuorateError {
 
 export function closedTransactions(): QuorateError {
   return new QuorateError("CLOSED", GrpcStatus.cancelled, "the client is closed: reconnect to start a transaction");
+}
+
+function waitingFor(participants: readonly string[]): string {
+  return participants.length === 0 ? "" : ` (timed out waiting for ${participants.join(", ")})`;
 }

@@ -11,6 +11,7 @@ import type { Store } from "../connection/store.ts";
 import { hasCode, type OperationContext } from "../context/operation-context.ts";
 import { Kv } from "../kv/kv.ts";
 import type { TransactionTarget } from "../kv/staging.ts";
+import type { ParticipantWaits } from "./coordinator/participant-waits.ts";
 import { partiallyCommitted, transactionEnded } from "./errors.ts";
 import { handleOf } from "./handle.ts";
 import { InFlightCalls } from "./handle-calls.ts";
@@ -33,6 +34,7 @@ export interface EnlistedBranch {
 export interface TransactionContext {
   readonly name: TransactionName;
   readonly ctx: OperationContext;
+  readonly waits: ParticipantWaits;
   /** Checks that the commit protocol can use a participant, before its branch begins. */
   readonly admit?: ((participant: Participant<object>) => Promise<void>) | undefined;
   /** Registers a participant, so that recovery can look it up by name. */
@@ -114,7 +116,8 @@ export class RunningTransaction implements GlobalTransaction {
     if (target instanceof Kv) {
       const participant = this.#context.storeOf(target);
       const { branch } = this.#begin(participant);
-      return new TransactionKv(branch as ReturnType<StoreParticipant["begin"]>, target.scope, this.#calls, options);
+      const calls = this.#callsTo(participant);
+      return new TransactionKv(branch as ReturnType<StoreParticipant["begin"]>, target.scope, calls, options);
     }
     if (isTarget(target)) {
       const locking = checkedLocking(options);
@@ -150,14 +153,18 @@ export class RunningTransaction implements GlobalTransaction {
    * Returns the error to report in place of an abort if a participant has changes that it cannot roll back; otherwise
    * null.
    */
-  partialCommit(cause: unknown): QuorateError | null {
+  partialCommit(cause: unknown, unanswered: readonly string[]): QuorateError | null {
     const changes = [...this.#branches].flatMap(([name, { irreversibleChanges }]) =>
       irreversibleChanges ? [`${name}: ${irreversibleChanges}`] : [],
     );
     // The SQL barrier reports irreversible changes by throwing `PARTIALLY_COMMITTED`, which may also arrive through an
     // HTTP participant.
     if (changes.length === 0 && hasCode(cause, "PARTIALLY_COMMITTED")) return cause as QuorateError;
-    return changes.length === 0 ? null : partiallyCommitted(changes.join("; "), cause);
+    return changes.length === 0 ? null : partiallyCommitted(changes.join("; "), cause, unanswered);
+  }
+
+  #callsTo({ name }: Participant<object>): Pick<InFlightCalls, "run"> {
+    return { run: (call) => this.#calls.run(() => this.#context.waits.track(name, call())) };
   }
 
   #submissionsTo(store: Store): Submissions {
@@ -169,7 +176,7 @@ export class RunningTransaction implements GlobalTransaction {
       store,
       branch: this.#begin(participant).branch as ReturnType<StoreParticipant["begin"]>,
       ctx: this.#context.ctx,
-      calls: this.#calls,
+      calls: this.#callsTo(participant),
       others: () => [...this.#enlisted.keys()].filter((name) => name !== participant.name),
     });
     this.#submissions.set(store, submissions);
@@ -199,7 +206,7 @@ export class RunningTransaction implements GlobalTransaction {
       return await participant.begin(this.name, ctx.callOptions(), { isolation });
     })();
     // A failure to begin is reported by the handle's calls, and by `Transactions` before it commits.
-    branch.then(
+    this.#context.waits.track(name, branch).then(
       (open) => this.#branches.set(name, open),
       () => undefined,
     );
@@ -207,7 +214,7 @@ export class RunningTransaction implements GlobalTransaction {
       participant,
       branch,
       isolation,
-      handle: handleOf(participant, branch, this.#calls),
+      handle: handleOf(participant, branch, this.#callsTo(participant)),
     };
     this.#enlisted.set(name, enlisted);
     return enlisted;

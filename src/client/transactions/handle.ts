@@ -31,7 +31,7 @@ class TransactionHandle {
 export function handleOf(
   participant: Participant<object>,
   branch: Promise<Branch<object>>,
-  calls: InFlightCalls,
+  calls: Pick<InFlightCalls, "run">,
 ): object {
   const declared: readonly string[] | null = Array.isArray(participant.handleMethods)
     ? participant.handleMethods

@@ -29,6 +29,7 @@ import { TransactionTurns, updatedKeysOf } from "../kv/transaction-turns.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import type { SessionSource } from "../session/session.ts";
 import { type Attempt, type Commit, twoPhaseAttempt } from "./coordinator/attempt.ts";
+import { collectParticipants } from "./coordinator/collect-participants.ts";
 import { CoordinatorId } from "./coordinator/coordinator-id.ts";
 import {
   Operations,
@@ -38,20 +39,16 @@ import {
   type TransactionView,
 } from "./coordinator/operations.ts";
 import { OutcomeLog } from "./coordinator/outcome-log.ts";
-import {
-  adaptFailedParticipant,
-  adaptParticipant,
-  type ParticipantAdapter,
-} from "./coordinator/participant-adapter.ts";
+import { ParticipantWaits } from "./coordinator/participant-waits.ts";
 import { type Recovered, Recovery } from "./coordinator/recovery.ts";
 import { Slots } from "./coordinator/slots.ts";
 import type { CommitResult } from "./coordinator/two-phase-run.ts";
 import { closedTransactions, notAwaited, outcomeUnknown, transactionAborted } from "./errors.ts";
-import { type EnlistedBranch, type GlobalTransaction, RunningTransaction } from "./global-transaction.ts";
+import { type GlobalTransaction, RunningTransaction } from "./global-transaction.ts";
 import { isThreePhase, KV, realmOf, validParticipant } from "./names.ts";
 import { type GlobalTransactionOptions, RUN, type TransactionsOptions } from "./options.ts";
 import { Outboxes } from "./outboxes.ts";
-import type { Branch, Participant, TransactionName } from "./participant.ts";
+import type { Participant, TransactionName } from "./participant.ts";
 import { participantDefaults } from "./participant-defaults.ts";
 import type { Outcome } from "./protocol/machine.ts";
 import { StoreParticipant } from "./store/store-participant.ts";
@@ -78,8 +75,6 @@ const DEFAULT_TIMEOUT_MS = 30_000;
 const DEFAULT_AUDIT_MS = 3_600_000;
 /** How long `close` waits for participants to apply decided transactions. */
 const CLOSE_TIMEOUT_MS = 2_000;
-/** How long to wait for rollbacks after a failure before reporting the error. */
-const ROLLBACK_TIMEOUT_MS = 1_000;
 
 /** Runs, inspects and recovers distributed transactions (two-phase and three-phase commit). */
 export class Transactions implements AsyncDisposable {
@@ -343,9 +338,11 @@ export class Transactions implements AsyncDisposable {
     };
     const startedAt = this.#store.clock.now();
     const since = this.#store.clock.wallClock();
+    const waits = new ParticipantWaits(ctx);
     const tx = new RunningTransaction({
       name,
       ctx,
+      waits,
       admit: attempt.admit,
       register: (participant) => this.#register(participant),
       storeOf: (kv) => this.#storeOf(kv),
@@ -363,25 +360,26 @@ export class Transactions implements AsyncDisposable {
       if ("error" in done) throw this.#abortError(done.error);
       return done.result;
     }
-    const { participants, rejection } = await this.#collectParticipants(name, enlisted, "error" in done ? done : null);
+    const { participants, rejection } = await collectParticipants(name, enlisted, "error" in done ? done : null, waits);
     const voteTimeoutMs = Math.max(1, endsAt - this.#store.clock.now());
     const stores = tx.storesWithSubmissions;
     const outboxes = stores.length === 0 ? null : this.#outboxes.track(name, participants, stores);
-    const request = { refused: rejection !== null, ctx, voteTimeoutMs, since };
+    const request = { refused: rejection !== null, ctx, waits, voteTimeoutMs, since };
     const run = attempt.commit({ ...request, participants: outboxes?.participants ?? participants });
     const applied = outboxes === null ? run.ended : run.ended.then(() => outboxes.finish());
     void applied.then(release);
     const decided = await run.decided;
     const result =
       decided.outcome === "aborted" && rejection !== null ? { ...decided, cause: rejection.error } : decided;
-    const partial = result.outcome === "aborted" ? tx.partialCommit(result.cause) : null;
+    const unanswered = waits.unanswered(result.cause, run.pending);
+    const partial = result.outcome === "aborted" ? tx.partialCommit(result.cause, unanswered) : null;
     this.#recordResult(name, partial === null ? result : { outcome: "unknown", cause: partial }, run, startedAt);
     if (partial !== null) throw partial;
     switch (result.outcome) {
       case "unknown":
-        throw outcomeUnknown(name, result.cause);
+        throw outcomeUnknown(name, result.cause, unanswered);
       case "aborted":
-        throw transactionAborted(result.cause);
+        throw transactionAborted(result.cause, unanswered);
       case "committed": {
         using applyCtx = new OperationContext(
           this.#store.clock,
@@ -402,43 +400,6 @@ export class Transactions implements AsyncDisposable {
     } catch (error) {
       throw this.#abortError(error);
     }
-  }
-
-  /**
-   * Returns the participants for the vote. If the callback failed or a branch could not begin, rolls back every branch
-   * and returns adapters that vote no.
-   */
-  async #collectParticipants(
-    name: TransactionName,
-    enlisted: readonly EnlistedBranch[],
-    failure: { readonly error: unknown } | null,
-  ): Promise<{
-    readonly participants: readonly ParticipantAdapter[];
-    readonly rejection: { readonly error: unknown } | null;
-  }> {
-    const branches = await Promise.all(
-      enlisted.map(async ({ participant, branch }) => {
-        try {
-          return { participant, branch: await branch };
-        } catch (error) {
-          return { participant, error };
-        }
-      }),
-    );
-    const failed = branches.find((entry) => "error" in entry);
-    const rejection = failure ?? (failed === undefined ? null : { error: failed.error });
-    if (rejection === null) {
-      return {
-        participants: branches.map(({ participant, branch }) =>
-          adaptParticipant(participant, branch as Branch<object>, name),
-        ),
-        rejection,
-      };
-    }
-    const call = { timeoutMs: ROLLBACK_TIMEOUT_MS };
-    // `rollback` must not throw. If an implementation throws anyway, the outcome must still be reported.
-    await Promise.allSettled(branches.map(async ({ branch }) => await branch?.rollback(call)));
-    return { participants: branches.map(({ participant }) => adaptFailedParticipant(participant)), rejection };
   }
 
   #storeOf({ store }: { readonly store: Store }): StoreParticipant {

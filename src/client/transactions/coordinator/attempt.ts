@@ -5,6 +5,7 @@ import type { OperationContext } from "../../context/operation-context.ts";
 import type { NameParts } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import type { ParticipantAdapter } from "./participant-adapter.ts";
+import type { ParticipantWaits } from "./participant-waits.ts";
 import type { RecordedVote } from "./records.ts";
 import type { Recovery } from "./recovery.ts";
 import type { Slot, Slots } from "./slots.ts";
@@ -25,6 +26,8 @@ export interface CommitRequest {
   /** True if the callback failed or a branch could not begin. All branches have then been rolled back. */
   readonly refused: boolean;
   readonly ctx: OperationContext;
+  /** The adapters track the votes. A protocol adds the other calls that it needs before it can decide. */
+  readonly waits: ParticipantWaits;
   readonly voteTimeoutMs: number;
   /** When the transaction began, in Unix milliseconds. */
   readonly since: number;
@@ -38,6 +41,8 @@ export interface Commit {
   readonly votes: Readonly<Record<string, RecordedVote>>;
   /** The maximum time that the caller waits for `ended` after a commit decision, in ms. Default: `voteTimeoutMs`. */
   readonly applyTimeoutMs?: number;
+  /** The participants whose replies are missing, if the protocol is still trying to decide after the vote. */
+  readonly pending?: readonly string[] | undefined;
 }
 
 export function twoPhaseAttempt({ clock, random }: Store, slots: Slots, recovery: Recovery, slot: Slot): Attempt {

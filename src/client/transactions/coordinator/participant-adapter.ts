@@ -3,6 +3,7 @@ import type { Clock } from "../../../environment.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import type { Branch, Participant, PreparedVote, TransactionName } from "../participant.ts";
+import type { ParticipantWaits } from "./participant-waits.ts";
 
 /** How long a prepare that is in flight may continue after the transaction has aborted, in ms. */
 const PREPARE_GRACE_MS = 1_000;
@@ -27,6 +28,7 @@ export function adaptParticipant(
   participant: Participant<object>,
   branch: Branch<object>,
   transaction: TransactionName,
+  waits: ParticipantWaits,
 ): ParticipantAdapter {
   let prepareSent = false;
   return {
@@ -35,9 +37,9 @@ export function adaptParticipant(
     canPrepare: true,
     prepare: (call) => {
       prepareSent = true;
-      return branch.prepare(call);
+      return waits.track(participant.name, branch.prepare(call));
     },
-    commitAlone: (call) => branch.commitAlone(call),
+    commitAlone: (call) => waits.track(participant.name, branch.commitAlone(call)),
     commit: (call) => participant.commit(transaction, call),
     abort: async (call) => {
       await branch.rollback(call);

@@ -31,7 +31,7 @@ export interface SubmissionsContext {
   readonly store: Store;
   readonly branch: Promise<StoreBranch>;
   readonly ctx: OperationContext;
-  readonly calls: InFlightCalls;
+  readonly calls: Pick<InFlightCalls, "run">;
   /** Returns the names of the transaction's other participants. */
   others(): readonly string[];
 }

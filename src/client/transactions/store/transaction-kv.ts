@@ -43,7 +43,7 @@ export function checkedLocking(options: TransactionKvOptions, call: string = "tx
 export class TransactionKv<In, Out> {
   readonly #branch: Promise<StoreBranch>;
   readonly #scope: Scope<In, Out>;
-  readonly #calls: InFlightCalls;
+  readonly #calls: Pick<InFlightCalls, "run">;
   readonly #locking: Locking | null;
 
   /**
@@ -53,7 +53,7 @@ export class TransactionKv<In, Out> {
   constructor(
     branch: Promise<StoreBranch>,
     scope: Scope<In, Out>,
-    calls: InFlightCalls,
+    calls: Pick<InFlightCalls, "run">,
     options: TransactionKvOptions,
   ) {
     this.#branch = branch;

@@ -69,6 +69,11 @@ export class CoordinatorRun implements Commit {
     return Object.fromEntries(this.#votes);
   }
 
+  get pending(): readonly string[] | undefined {
+    const { outcome, pending } = this.driver.run;
+    return outcome === null ? pending.map(({ to }) => to) : undefined;
+  }
+
   async #decision(): Promise<CommitResult> {
     const { driver } = this;
     const { ctx } = this.#ballot;
@@ -104,7 +109,7 @@ export class CoordinatorRun implements Commit {
         // An abort does not cancel this write. The deletion waits for it, so that no record is left behind.
         const record = this.#records.apply(adapter.participant, request, { timeoutMs: this.#ballot.voteTimeoutMs });
         this.#creating.set(adapter.name, record);
-        return await record;
+        return await this.#ballot.waits.track(adapter.name, record);
       }
       case "finish":
         await this.#finish(adapter, request.outcome);
