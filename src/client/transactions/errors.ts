@@ -16,6 +16,7 @@
 
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
+import { KV } from "./names.ts";
 
 /** @param unanswered the participants that had not responded, if the transaction timed out */
 export function transactionAborted(cause: unknown, unanswered: readonly string[] = []): QuorateError {
@@ -56,6 +57,18 @@ export function notAwaited(calls: number): QuorateError {
 /** @param description describes the conflict for the error message */
 export function conflict(description: string): QuorateError {
   return new QuorateError("CONFLICT", GrpcStatus.aborted, `${description}: retry the transaction`, { retryable: true });
+}
+
+/** @param other the participant that already uses the store, if its name is known */
+export function sharedStore(participant: string, other?: string): QuorateError {
+  const isCoordinators = participant === KV || other === KV;
+  return invalidArgument(
+    `the store of ${participant} is already in this transaction under another name` +
+      `${other === undefined ? "" : `, ${other}`}` +
+      `${isCoordinators ? ` (${KV} is the coordinator's own keys, tasks and queues)` : ""}: ` +
+      "two participants cannot keep their data in one cluster, even in different namespaces; " +
+      "give each its own cluster or PostgreSQL schema, make all of these changes through one participant, or use a saga",
+  );
 }
 
 export function contradiction(name: string, recorded: string): QuorateError {

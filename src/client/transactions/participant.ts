@@ -65,6 +65,11 @@ export interface Participant<Handle> {
   abort(transaction: TransactionName, call: CallOptions): Promise<void>;
   status(transaction: TransactionName, call: CallOptions): Promise<BranchStatus>;
   /**
+   * @internal Whether this participant has prepared its own branch. Needed only if `status` also reports a branch that
+   * was prepared under another participant's name, which must not count as this one's vote.
+   */
+  hasPrepared?(transaction: TransactionName, call: CallOptions): Promise<boolean>;
+  /**
    * Lists the branches that Quorate has prepared, excluding those of other transaction managers. Presumed-abort
    * recovery uses it to find branches that were prepared after their transaction was abandoned.
    */

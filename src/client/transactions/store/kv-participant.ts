@@ -10,7 +10,8 @@ import { checkedLocking, TransactionKv, type TransactionKvOptions } from "./tran
 
 /**
  * Like `storeParticipant`, for `participantHandler`: `work` receives the API of `tx.on(kv)`, with the codec and
- * namespace of `kv`. A store can take part in a transaction under only one name.
+ * namespace of `kv`. Two participants of a transaction cannot keep their data in one cluster, even in different
+ * namespaces. That includes the coordinator, if the transaction uses its keys, tasks or queues.
  *
  * @throws QuorateError `INVALID_ARGUMENT`
  * @example
@@ -74,6 +75,7 @@ export function kvParticipant<In, Out>(
     commit: (transaction, call) => store.commit(transaction, call),
     abort: (transaction, call) => store.abort(transaction, call),
     status: (transaction, call) => store.status(transaction, call),
+    hasPrepared: (transaction, call) => store.hasPrepared(transaction, call),
     inDoubt: (call) => store.inDoubt(call),
   };
 }

@@ -35,6 +35,8 @@ export type BufferedWrite = { readonly value: ByteString; readonly lease: LeaseI
 
 /** The buffered writes and read locks of a prepared branch. */
 export interface BranchRecord {
+  /** The name of the participant that prepared it. Releases before 0.9 neither write nor read it. */
+  readonly participant?: string | undefined;
   readonly writes: ReadonlyMap<ByteString, BufferedWrite>;
   readonly reads: readonly ByteString[];
   readonly hasRanges: boolean;
@@ -86,15 +88,16 @@ export function rangeLock(name: TransactionName): ByteString {
 }
 
 /** Encodes a branch as JSON. Byte strings have one character per byte, so the JSON text is also a valid byte string. */
-export function encodeBranch({ writes, reads, hasRanges }: BranchRecord): ByteString {
+export function encodeBranch({ participant, writes, reads, hasRanges }: BranchRecord): ByteString {
   const changes = [...writes].map(([key, write]) => (write === null ? [key] : [key, write.value, `${write.lease}`]));
-  return JSON.stringify({ writes: changes, reads, hasRanges });
+  return JSON.stringify({ writes: changes, reads, hasRanges, participant });
 }
 
 /** @throws QuorateError `MALFORMED` */
 export function decodeBranch({ key, value }: KeyValue): BranchRecord {
   try {
-    const { writes, reads, hasRanges } = JSON.parse(value) as {
+    const { participant, writes, reads, hasRanges } = JSON.parse(value) as {
+      readonly participant?: string;
       readonly writes: readonly (readonly [ByteString, ByteString?, string?])[];
       readonly reads: readonly ByteString[];
       readonly hasRanges: boolean;
@@ -103,7 +106,7 @@ export function decodeBranch({ key, value }: KeyValue): BranchRecord {
       writtenKey,
       newValue === undefined ? null : { value: newValue, lease: BigInt(lease) },
     ]);
-    return { writes: new Map(changes), reads: [...reads], hasRanges };
+    return { participant, writes: new Map(changes), reads: [...reads], hasRanges };
   } catch (error) {
     throw malformed(key, error);
   }

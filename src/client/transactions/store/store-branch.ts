@@ -21,7 +21,6 @@ import type { ByteString, Compare, KeyValue, LeaseId, RequestOp, TxnResult } fro
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
-import { isWithin } from "../../kv/key-range.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
 import {
   comparison,
@@ -36,11 +35,13 @@ import {
 } from "../../kv/requests.ts";
 import type { StagedWrite } from "../../kv/staging.ts";
 import { updatedKeysOf } from "../../kv/transaction-turns.ts";
-import { conflict, transactionEnded } from "../errors.ts";
+import { conflict, sharedStore, transactionEnded } from "../errors.ts";
 import type { Branch, PreparedVote, TransactionName } from "../participant.ts";
+import { kvOf, withWrites } from "./buffered-writes.ts";
 import {
   type BufferedWrite,
   branchKey,
+  decodeBranch,
   encodeBranch,
   encodeRanges,
   othersReadLocks,
@@ -145,7 +146,10 @@ export class StoreBranch implements Branch<StoreBranch> {
     const result = await this.#access(
       {
         compare: this.#noWriteLocks(range),
-        success: [getOp(range.key, { rangeEnd: range.rangeEnd })],
+        success: [
+          getOp(range.key, { rangeEnd: range.rangeEnd }),
+          ...(locking === null ? [] : [getOp(rangeLock(this.#name), { keysOnly: true })]),
+        ],
         locks: [writeLocks(range)],
         description: `a range starting at ${this.#describeKey(range.key)}`,
       },
@@ -154,6 +158,9 @@ export class StoreBranch implements Branch<StoreBranch> {
         ? null
         : { key: rangeLock(this.#name), value: encodeRanges([...this.#ranges.map((entry) => entry.range), range]) },
     );
+    // Another participant's range lock has the same key. Prepare would report that as a conflict, which no retry resolves.
+    const replaced = locking === null ? undefined : rangeAt(result.responses, 1).kvs[0];
+    if (replaced !== undefined && replaced.lease !== (await this.#getLease())) throw sharedStore(this.#participant);
     const { kvs } = rangeAt(result.responses, 0);
     for (const { key, modRevision } of kvs) {
       const before = this.#reads.get(key);
@@ -162,7 +169,7 @@ export class StoreBranch implements Branch<StoreBranch> {
     }
     this.#ranges.push({ range, revision: result.revision });
     this.#readCount += 1;
-    return this.#withWrites(range, kvs);
+    return withWrites(range, kvs, this.#writes);
   }
 
   async write(key: ByteString, write: BufferedWrite, locking: Locking | null): Promise<void> {
@@ -218,7 +225,7 @@ export class StoreBranch implements Branch<StoreBranch> {
     }
     const reads = [...this.#reads.keys()].filter((key) => !this.#writes.has(key));
     const hasRanges = this.#ranges.length > 0;
-    const record = encodeBranch({ writes, reads, hasRanges });
+    const record = encodeBranch({ participant: this.#participant, writes, reads, hasRanges });
     const success = [
       ...[...writes.keys()].map((key) => putOp(writeLock(key), this.#name)),
       ...reads.map((key) => putOp(readLock(key, this.#name), "")),
@@ -236,12 +243,11 @@ export class StoreBranch implements Branch<StoreBranch> {
         [branchKey(this.#name), ...outbox].map((key) => isAbsent(key)),
       );
     } catch (error) {
-      if (hasCode(error, "CONFLICT") && (await this.#isPrepared(ctx))) {
-        throw invalidArgument(
-          `the store ${this.#participant} is already in this transaction under another name: use only one name`,
-        );
-      }
-      if (!hasCode(error, "OUTCOME_UNKNOWN") || !(await this.#isPrepared(ctx))) throw error;
+      const stored = hasCode(error, "CONFLICT", "OUTCOME_UNKNOWN") ? await this.#readRecord(ctx) : null;
+      if (stored === null) throw error;
+      // All participants in this store use the same key, so only this branch's own record proves that it is prepared.
+      if (stored.value !== record) throw sharedStore(this.#participant, decodeBranch(stored).participant);
+      if (hasCode(error, "CONFLICT")) throw error;
     }
     void this.#release();
     return "yes";
@@ -422,23 +428,13 @@ export class StoreBranch implements Branch<StoreBranch> {
     ];
   }
 
-  #withWrites(range: KeyRange, kvs: readonly KeyValue[]): readonly KeyValue[] {
-    const found = new Map(kvs.map((kv) => [kv.key, kv]));
-    for (const [key, write] of this.#writes) {
-      if (!isWithin(range, key)) continue;
-      const kv = kvOf(key, write);
-      if (kv === null) found.delete(key);
-      else found.set(key, kv);
-    }
-    return [...found.values()].sort((a, b) => (a.key < b.key ? -1 : 1));
-  }
-
-  async #isPrepared(ctx: OperationContext): Promise<boolean> {
+  /** Returns the record of the transaction's prepared branch, or null if there is none or it cannot be read. */
+  async #readRecord(ctx: OperationContext): Promise<KeyValue | null> {
     try {
       const { kvs } = await ctx.race(this.#store.range(rangeRequest(branchKey(this.#name)), ctx.callOptions()));
-      return kvs.length > 0;
+      return kvs[0] ?? null;
     } catch {
-      return false;
+      return null;
     }
   }
 
@@ -493,13 +489,4 @@ export class StoreBranch implements Branch<StoreBranch> {
       { cause },
     );
   }
-}
-
-/**
- * Returns the key-value pair that a buffered write will produce, or null for a delete. Its revisions are 0 until the
- * commit.
- */
-function kvOf(key: ByteString, write: BufferedWrite): KeyValue | null {
-  if (write === null) return null;
-  return { key, value: write.value, lease: write.lease, createRevision: 0, modRevision: 0, version: 0 };
 }

@@ -71,6 +71,15 @@ export class StoreParticipant implements Participant<StoreBranch> {
     return (await this.#readRecord(transaction, ctx)) === null ? "unknown" : "prepared";
   }
 
+  /** @internal See `Participant`. */
+  async hasPrepared(transaction: TransactionName, call: CallOptions): Promise<boolean> {
+    using ctx = new OperationContext(this.store.clock, call);
+    const kv = await this.#readRecord(transaction, ctx);
+    if (kv === null) return false;
+    const { participant = this.name } = decodeBranch(kv);
+    return participant === this.name;
+  }
+
   async inDoubt(call: CallOptions): Promise<readonly TransactionName[]> {
     const { key, rangeEnd } = prefixRange(`${BRANCHES}${TRANSACTION_PREFIX}`);
     const { kvs } = await this.store.range(rangeRequest(key, { rangeEnd, keysOnly: true }), call);
