@@ -97,10 +97,10 @@ for (const protocol of ["2pc", "3pc"]) {
       assert.deepEqual(await write(), ["TRANSACTION_ABORTED", "REFUSED", false, null]);
     });
 
-    for (const [title, prepare] of [
-      ["ends when it is cancelled", untilCancelled],
-      ["ignores its time limit", never],
-    ]) {
+    for (const [title, prepare] of Object.entries({
+      "ends when it is cancelled": untilCancelled,
+      "ignores its time limit": never,
+    })) {
       test(`a vote that ${title} is named`, async () => {
         const { a, c, write } = setUp();
         for (const participant of [a, c]) changeBranch(participant, { prepare });
@@ -157,7 +157,7 @@ for (const protocol of ["2pc", "3pc"]) {
     test("participants that miss the pre-commit are named, also between retries", async () => {
       const { a, c, write } = setUp();
       hangAfterVoting(a);
-      const { replace } = c.records;
+      const replace = c.records.replace.bind(c.records);
       c.records.replace = (name, expected, ...rest) =>
         expected === null ? replace(name, null, ...rest) : Promise.reject(new Error("down"));
       assert.deepEqual(await write(), ["OUTCOME_UNKNOWN", "UNAVAILABLE", false, "a, c"]);
