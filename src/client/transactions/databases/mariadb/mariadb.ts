@@ -4,9 +4,9 @@
  *
  * It relies on these server guarantees, which hold from MariaDB 10.5.2 and MySQL 8.0.29: a prepared branch survives
  * crashes of both sides, keeps its locks, and can be finished from any session. On MariaDB, other sessions can finish
- * it only after the preparing session has ended. Until then they get "unknown XID", and only `XA RECOVER` shows that
- * the branch exists. Commit and abort therefore check `XA RECOVER`, and kill a session that still holds the branch,
- * such as one of a frozen or partitioned process.
+ * it only after the preparing session has ended, and an attempt while it is closing loses the branch. Commit and abort
+ * therefore wait for that session (`branch-owners.ts`), and kill it if it keeps the branch, as one of a frozen or
+ * partitioned process does.
  *
  * This file must not depend on the other participants or on the coordinator.
  */
@@ -29,6 +29,7 @@ import { checkPoolOptions, type PoolOptionNames, wholeNumber } from "../options.
 import { SqlParticipant } from "../sql-participant.ts";
 import { type RecordSession, SqlRecords } from "../sql-records.ts";
 import { MariadbBranch, type MariadbBranchHost, type MariadbHandle } from "./branch.ts";
+import { BranchOwners } from "./branch-owners.ts";
 import { Catalog } from "./catalog.ts";
 import { ErrorNumber, errorNumber, type MariadbCallbackPool, type MariadbPool } from "./driver.ts";
 import { ownerLock } from "./owner-lock.ts";
@@ -107,6 +108,8 @@ const POOL_OPTIONS: PoolOptionNames<MariadbOptions> = {
 
 /** Interval between checks of whether a branch or its session has ended, in ms. */
 const POLL_INTERVAL_MS = 20;
+/** The longest interval while a branch only waits for time to pass, in ms. Another process may finish it meanwhile. */
+const CLOSING_POLL_INTERVAL_MS = 200;
 /**
  * If a branch cannot be finished for this long, in ms, a live session is assumed to hold it and may be killed. A
  * session that is finishing the branch needs less time.
@@ -184,6 +187,7 @@ class MariadbDatabase
   readonly #isolation: IsolationLevel | undefined;
   readonly #options: MariadbDatabaseOptions;
   readonly #catalog = new Catalog();
+  readonly #owners = new BranchOwners(nodeClock);
   // When the hold expires, destroy the session, because no other session can finish its branch while it is connected.
   protected readonly held: HeldSessions<MariadbSession> = new HeldSessions<MariadbSession>(nodeClock, (session) =>
     session.destroy(),
@@ -305,8 +309,10 @@ class MariadbDatabase
       const held = this.held.take(transaction);
       if (held !== null && (await this.#finishOnOwnSession(held, transaction, command, ctx))) return;
       const since = nodeClock.now();
-      while (!(await this.#finishByName(transaction, command, ctx, nodeClock.now() - since > KILL_AFTER_MS))) {
-        await ctx.sleep(POLL_INTERVAL_MS, { background: true });
+      for (;;) {
+        const retryMs = await this.#finishByName(transaction, command, ctx, nodeClock.now() - since > KILL_AFTER_MS);
+        if (retryMs === null) return;
+        await ctx.sleep(retryMs, { background: true });
       }
     });
     this.prepared.delete(transaction);
@@ -340,31 +346,37 @@ class MariadbDatabase
   }
 
   /**
-   * Finishes the branch from any session. Returns false if another session still holds it.
-   * @param mayKill whether to kill that session if it is idle
+   * Finishes the branch from any session. Returns null if it is finished, and otherwise the delay before the next
+   * attempt, in ms.
+   * @param mayKill whether to kill an idle session that holds the branch
    */
   async #finishByName(
     transaction: TransactionName,
     command: "COMMIT" | "ROLLBACK",
     ctx: OperationContext,
     mayKill: boolean,
-  ): Promise<boolean> {
+  ): Promise<number | null> {
     return await this.withSession(ctx, async (session) => {
-      const xids = (await this.#listPrepared(session)).filter((xid) => xid.transaction === transaction);
+      const prepared = await this.#listPrepared(session);
+      const xids = prepared.filter((xid) => xid.transaction === transaction);
       if (xids.length === 0 && command === "COMMIT") {
         await checkPrimary(ctx.what, session);
         const missing = this.prepared.get(transaction);
         if (missing !== undefined) warnMissing(session, missing);
       }
-      let isFinished = true;
+      let retryMs: number | null = null;
       for (const xid of xids) {
-        if (await this.#end(session, xid, command, ctx)) continue;
-        isFinished = false;
-        ctx.lastFailure = unavailable(ctx.what, new Error(`server session ${xid.thread} still holds the branch`));
-        // An owner that is not idle is finishing the branch itself.
-        if (mayKill && (await session.rows(ownerLock(xid).isIdle)).length > 0) await this.#kill(session, xid);
+        const branch = await this.#owners.check(session, xid, prepared);
+        if (branch.is === "released") {
+          if (await this.#end(session, xid, command, ctx)) continue;
+          this.#owners.onRefused(xid);
+        }
+        const state = branch.is === "closing" ? "may still be closing" : "still holds the branch";
+        ctx.lastFailure = unavailable(ctx.what, new Error(`server session ${xid.thread} ${state}`));
+        retryMs = branch.is === "closing" ? Math.min(branch.remainingMs, CLOSING_POLL_INTERVAL_MS) : POLL_INTERVAL_MS;
+        if (mayKill && branch.is === "held") for (const idle of branch.idle) await this.#kill(session, idle);
       }
-      return isFinished;
+      return retryMs;
     });
   }
 

@@ -18,8 +18,10 @@ export interface OwnerLock {
   readonly release: string;
   /** A query that returns a row if the owner is connected. */
   readonly isHeld: string;
-  /** A query that returns a row if the owner is connected and is not running a statement. */
-  readonly isIdle: string;
+  /** An expression for the server's ID of the owner's session, which is NULL if there is no owner. */
+  readonly holder: string;
+  /** A query that returns a row if the owner is running a statement. */
+  readonly isActive: string;
   /**
    * The statement that kills the owner's session. It fails with "unknown thread" if there is no owner. Run `afterKill`
    * afterwards.
@@ -36,7 +38,8 @@ export function ownerLock(xid: Xid): OwnerLock {
     acquire: `SELECT GET_LOCK(${owner}, 0)`,
     release: `SELECT RELEASE_LOCK(${owner}) AS released, IS_FREE_LOCK(${killer}) AS reusable`,
     isHeld: `SELECT 1 FROM DUAL WHERE IS_USED_LOCK(${owner}) IS NOT NULL`,
-    isIdle: `SELECT 1 FROM information_schema.processlist WHERE id = IS_USED_LOCK(${owner}) AND command = 'Sleep'`,
+    holder: `IS_USED_LOCK(${owner})`,
+    isActive: `SELECT 1 FROM information_schema.processlist WHERE id = IS_USED_LOCK(${owner}) AND command <> 'Sleep'`,
     // Holding the `killer` lock prevents an owner that finishes concurrently from returning its connection to the pool.
     kill: `KILL CONNECTION IF(GET_LOCK(${killer}, 0), COALESCE(IS_USED_LOCK(${owner}), 0), 0)`,
     afterKill: `DO RELEASE_LOCK(${killer})`,

@@ -24,6 +24,7 @@ const NAMES = [
   "sql_mode",
   "autocommit",
   "innodb_flush_log_at_trx_commit",
+  "xa_detach_on_prepare",
   ...TIMEOUTS.map(({ name }) => name),
 ];
 
@@ -42,6 +43,11 @@ export function setTimeouts(original: Variables, seconds: number | null): string
 
 export function isMariadb(variables: Variables): boolean {
   return /mariadb/i.test(variables.get("version") ?? "") || variables.has("idle_transaction_timeout");
+}
+
+/** Whether XA PREPARE separates a branch from its session. That is MySQL's default; MariaDB has no such setting. */
+export function detachesOnPrepare(variables: Variables): boolean {
+  return variables.get("xa_detach_on_prepare") === "ON";
 }
 
 /** @throws QuorateError `DATABASE_SETTINGS` if the server is too old */
