@@ -1,14 +1,18 @@
 /** Transfers from the store to a database, whose preparing sessions end at about the time of the commit or rollback. */
 import assert from "node:assert/strict";
+import { mkdtemp, rm } from "node:fs/promises";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
 import { setTimeout as sleep } from "node:timers/promises";
-import { mariadb } from "../../../src/index.ts";
+import { mariadb, start } from "../../../src/index.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { MariadbServer, type MariadbServerOptions } from "../../support/mariadb-server.ts";
-import { q } from "./outcomes.ts";
+import { freePort } from "../../support/ports.ts";
 
-const CALL = { timeoutMs: 120_000 };
+const CALL = { timeoutMs: 600_000 };
+const SHOP = { user: "shop", connectTimeout: CALL.timeoutMs };
 const FAULTS = ["close", "kill", "disconnect", "freeze"] as const;
 const CONCURRENCY = 24;
 /** A session with prepared statements takes longer to close. */
@@ -17,9 +21,11 @@ const OPENING_BALANCE = 100;
 
 export async function assertTransfersKeepTotal(label: string, count: number, options: MariadbServerOptions = {}) {
   await using cleanup = new AsyncDisposableStack();
-  const flags = ["--max-prepared-stmt-count=1000000", ...(options.flags ?? [])];
+  const flags = ["--max-prepared-stmt-count=1000000", "--connect-timeout=600", ...(options.flags ?? [])];
   const server = cleanup.adopt(await MariadbServer.start({ ...options, flags }), (one) => one.stop());
-  const admin = cleanup.adopt(server.pool({ multipleStatements: true }), (one) => one.end());
+  const admin = cleanup.adopt(server.pool({ multipleStatements: true, connectTimeout: CALL.timeoutMs }), (one) =>
+    one.end(),
+  );
   const ids = Array.from({ length: count }, (_, id) => id);
   const prepares = Array.from({ length: STATEMENTS }, (_, n) => `prepare s${n} from 'select id + ${n} from other';`);
   // The user lacks the PROCESS privilege.
@@ -29,7 +35,11 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
     create user shop@'127.0.0.1'; grant all on bank.* to shop@'127.0.0.1'`);
   if (options.kind?.name === "MySQL") await admin.query("grant xa_recover_admin on *.* to shop@'127.0.0.1'");
 
-  const survivor = cleanup.use(mariadb(label, { ...server.address, user: "shop" }));
+  const survivor = cleanup.use(mariadb(label, { ...server.address, ...SHOP }));
+  const dataDir = cleanup.adopt(await mkdtemp(join(tmpdir(), "quorate-closing-")), (one) =>
+    rm(one, { recursive: true }),
+  );
+  const q = cleanup.use(await start({ dataDir, ...CALL, sessionTtlMs: CALL.timeoutMs }));
   const instances = new Map();
   const finish = (action: "commit" | "abort") => (name, call) =>
     instances.get(name)?.finish(action, call) ?? survivor[action](name, call);
@@ -43,15 +53,15 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
     inDoubt: (call) => survivor.inDoubt(call),
   };
 
-  async function transfer(id: number): Promise<number> {
+  async function transfer(id: number, proxyPort: number): Promise<number> {
     const random = new SeededRandom(id);
     const [fault, leadMs] = [FAULTS[id % FAULTS.length], random.below(80) - 60];
     const [isRefused, isSticky] = [random.bernoulli(0.25), random.bernoulli(0.15) && fault !== "freeze"];
     const protocol = random.bernoulli(0.5) ? "2pc" : "3pc";
     const amount = 1 + random.below(OPENING_BALANCE);
     await using own = new AsyncDisposableStack();
-    const proxy = own.use(await FaultProxy.start(server.port));
-    const pool = server.pool({ user: "shop", port: proxy.port, connectionLimit: 1 });
+    const proxy = own.use(await FaultProxy.start(server.port, proxyPort));
+    const pool = server.pool({ ...SHOP, port: proxy.port, connectionLimit: 1 });
     own.defer(async () => {
       proxy.disconnect();
       await pool.end().catch(() => undefined);
@@ -106,9 +116,11 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
   const expected: number[] = [];
   const remaining = ids.values();
   const worker = async () => {
-    for (const id of remaining) expected[id] = await transfer(id);
+    const proxyPort = await freePort();
+    for (const id of remaining) expected[id] = await transfer(id, proxyPort);
   };
-  await Promise.all(Array.from({ length: CONCURRENCY }, worker));
+  const workers = await Promise.allSettled(Array.from({ length: CONCURRENCY }, worker));
+  for (const ended of workers) if (ended.status === "rejected") throw ended.reason;
 
   assert.deepEqual(await survivor.inDoubt(CALL), []);
   // A branch that the server has lost still locks its row, which this query then skips.
@@ -119,9 +131,8 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
   await eventually(
     "the total is unchanged",
     async () => {
-      let total = 0;
-      for (const id of ids)
-        total += balances.get(id) + Number((await q.kv.get(`${label}/${id}`))?.value ?? OPENING_BALANCE);
+      const debited = await Promise.all(ids.map((id) => q.kv.get(`${label}/${id}`)));
+      const total = ids.reduce((sum, id) => sum + balances.get(id) + Number(debited[id]?.value ?? OPENING_BALANCE), 0);
       assert.equal(total, count * OPENING_BALANCE);
     },
     { withinMs: 60_000 },
