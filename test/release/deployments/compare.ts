@@ -1,0 +1,33 @@
+/** Runs the deployment of a seed on two versions, and repeats a difference until noise is an unlikely cause. */
+import { seeded } from "../../support/seeded.ts";
+import type { Kind } from "./kinds.ts";
+import { type Outcome, type Regression, regressions } from "./outcome.ts";
+import { load, type Version } from "./version.ts";
+
+/** A regression must show in the same measure in each of this many runs of both versions. */
+const ROUNDS = 4;
+
+export interface Comparison {
+  readonly deployment: object;
+  /** If the older version has failed, the seed shows nothing. */
+  readonly olderFailure: string | null;
+  readonly regressions: readonly Regression[];
+}
+
+export async function compare(kind: Kind, seed: number, older: Version, newer: Version): Promise<Comparison> {
+  const random = seeded(seed);
+  const drawn = kind.draw(random);
+  const recommended = Object.keys((await load(older, "shared/arguments/defaults")).DEFAULTS).at(-1);
+  const deployment = { defaults: random.pick([undefined, recommended, recommended]), ...drawn };
+  const run = (version: Version, round: number): Promise<Outcome> =>
+    kind.run(version, deployment, round).catch((error) => ({ failure: String(error.stack) }));
+
+  let repeated: Regression[] = [];
+  for (let round = 1; round === 1 || (repeated.length > 0 && round <= ROUNDS); round++) {
+    const before = await run(older, round);
+    if (before.failure !== null) return { deployment, olderFailure: before.failure, regressions: [] };
+    const found = regressions(before, await run(newer, round));
+    repeated = round === 1 ? found : repeated.filter(({ measure }) => found.some((one) => one.measure === measure));
+  }
+  return { deployment, olderFailure: null, regressions: repeated };
+}

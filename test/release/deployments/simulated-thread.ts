@@ -1,0 +1,22 @@
+/** Runs the simulations in a thread, so that they do not delay the deployments that run in real time. */
+import { once } from "node:events";
+import { isMainThread, parentPort, Worker } from "node:worker_threads";
+import { runSimulated } from "./simulated.ts";
+
+let worker: Worker | undefined;
+
+/** Like `runSimulated`. Only one call may be in flight. */
+export const runInThread: typeof runSimulated = async (...args) => {
+  worker ??= new Worker(import.meta.filename, { execArgv: ["--no-warnings"] });
+  worker.ref();
+  worker.postMessage(args);
+  const [outcome] = await once(worker, "message");
+  worker.unref();
+  return outcome;
+};
+
+if (!isMainThread) {
+  parentPort?.on("message", async (args: Parameters<typeof runSimulated>) => {
+    parentPort?.postMessage(await runSimulated(...args).catch((error) => ({ failure: String(error.stack) })));
+  });
+}

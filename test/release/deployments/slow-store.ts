@@ -1,0 +1,40 @@
+/** An HTTP/2 relay that makes a member look overloaded: reads and writes wait, while its other services respond. */
+import { once } from "node:events";
+import { connect, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
+import type { AddressInfo } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
+
+export async function openSlowStore(memberUrl: string) {
+  const member = connect(memberUrl).on("error", () => undefined);
+  let slowPeriod: Promise<void> | undefined;
+
+  async function relay(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
+    stream.on("error", () => undefined);
+    if (headers[":path"]?.startsWith("/etcdserverpb.KV/")) await slowPeriod;
+    if (stream.closed) return;
+    const request = stream.pipe(member.request(headers));
+    let trailers = {};
+    stream.on("close", () => request.destroy());
+    request.on("error", () => stream.destroy()).on("trailers", (given) => (trailers = given));
+    request.on("response", (head) => {
+      if (stream.closed || stream.destroyed) return;
+      if ("grpc-status" in head) return stream.respond(head, { endStream: true });
+      stream.on("wantTrailers", () => stream.sendTrailers(trailers)).respond(head, { waitForTrailers: true });
+      request.pipe(stream);
+    });
+  }
+
+  const server = createServer({ maxSessionMemory: 100 });
+  server.on("stream", (stream, headers) => relay(stream, headers).catch(() => stream.destroy()));
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  return {
+    port: (server.address() as AddressInfo).port,
+    slowDown(ms: number): void {
+      slowPeriod = sleep(ms, undefined, { ref: false });
+    },
+    [Symbol.dispose](): void {
+      member.destroy();
+      server.close();
+    },
+  };
+}
