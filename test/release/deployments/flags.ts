@@ -22,7 +22,7 @@ const SETTINGS = [
 ];
 
 /** Most are small, because a workload that fills a large heap takes long. Their heaps are 64 to 288 MiB. */
-const CONTAINERS_MIB = [192, 192, 192, 256, 256, 384, 512];
+const CONTAINERS_MIB = [192, 192, 192, 192, 192, 256, 384, 512];
 
 export interface ServerSettings {
   readonly flags: readonly string[];

@@ -27,7 +27,7 @@ after(async () => await (await servers)?.stop());
 export const KINDS = {
   simulated: { programs: [], concurrency: 1, draw: drawSimulated, run: runInThread },
   // These mostly wait.
-  proxied: { programs: [NGINX, HAPROXY], concurrency: 4, draw: drawProxied, run: runProxied },
+  proxied: { programs: [NGINX, HAPROXY], concurrency: 6, draw: drawProxied, run: runProxied },
   postgres: {
     programs: [POSTGRES, PGBOUNCER],
     concurrency: 1,

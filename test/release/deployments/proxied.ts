@@ -21,6 +21,7 @@ export function drawProxied(random: Seeded) {
     route: random.pick(["/", "/etcdserverpb."]),
     proxyTimeoutS: random.pick([60, 3_600]),
     slowMs: random.pick([0, 3_000, 20_000, 40_000]),
+    sessionTtlMs: random.pick([10_000, 60_000]),
     application: drawApplication(random, { bytes: 2 * MIB, calls: 40 }),
   };
 }
@@ -28,7 +29,7 @@ export function drawProxied(random: Seeded) {
 type Deployment = ReturnType<typeof drawProxied> & { readonly defaults?: string };
 
 export async function runProxied(version: Version, deployment: Deployment): Promise<Outcome> {
-  const { flags, memoryMib, slowMs, defaults, application } = deployment;
+  const { flags, memoryMib, slowMs, sessionTtlMs, defaults, application } = deployment;
   const { connect, put, oldSpaceMib } = await load(version, "index", "cli/serve/heap");
   await using cleanUp = new AsyncDisposableStack();
   const [url, peerUrl, port] = [await freeUrl(), await freeUrl(), await freePort()];
@@ -47,7 +48,7 @@ export async function runProxied(version: Version, deployment: Deployment): Prom
 
   const store = cleanUp.use(await openSlowStore(url));
   cleanUp.adopt(startProxy(deployment, port, store.port), (server) => server.remove());
-  const q = await connect(`127.0.0.1:${port}`, { defaults, connectTimeoutMs: START_MS });
+  const q = await connect(`127.0.0.1:${port}`, { defaults, sessionTtlMs, connectTimeoutMs: START_MS });
   cleanUp.defer(() => q.close({ timeoutMs: 1_000 }).catch(() => undefined));
   store.slowDown(slowMs);
   return { failure: await unlessHung(runApplication({ q, put }, application)) };

@@ -29,9 +29,9 @@ export function drawSimulated(random: Seeded) {
   const members = Array.from({ length: random.pick([1, 1, 1, 1, 3, 3, 3, 3, 5]) }, (_, at) => `m${at}`);
   const ofCluster = [[], ["m0"], ["m0"], ["m0"], ["m1"], members, [CLIENT]];
   const slowSenders = random.pick(members.length > 1 ? ofCluster : [[], [], [], [], ["m0"], [CLIENT]]);
-  const bytesPerMs = slowSenders.length === 0 ? null : random.pick([50, 100, 250, 1_000]);
-  // Every member's copy costs CPU time, and a slow link gets a minute's worth.
-  const bytes = Math.min((48 * MIB) / members.length, 60_000 * (bytesPerMs ?? Number.POSITIVE_INFINITY));
+  const bytesPerMs = slowSenders.length === 0 ? null : random.pick([50, 100, 250, 400]);
+  // A slow link gets a minute's worth.
+  const bytes = Math.min(40 * MIB, 60_000 * (bytesPerMs ?? Number.POSITIVE_INFINITY));
   return {
     ...drawServer(random),
     members,

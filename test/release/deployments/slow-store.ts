@@ -1,4 +1,4 @@
-/** An HTTP/2 relay that makes a member look overloaded: reads and writes wait, while its other services respond. */
+/** An HTTP/2 relay that makes a member look overloaded: new calls to etcd's API wait, while health checks respond. */
 import { once } from "node:events";
 import { connect, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
@@ -10,7 +10,7 @@ export async function openSlowStore(memberUrl: string) {
 
   async function relay(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     stream.on("error", () => undefined);
-    if (headers[":path"]?.startsWith("/etcdserverpb.KV/")) await slowPeriod;
+    if (headers[":path"]?.startsWith("/etcdserverpb.")) await slowPeriod;
     if (stream.closed) return;
     const request = stream.pipe(member.request(headers));
     let trailers = {};

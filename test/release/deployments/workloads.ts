@@ -80,7 +80,7 @@ const WORKLOADS = {
 
 export function drawApplication(random: Seeded, budget: Budget): Application {
   const names = Object.keys(WORKLOADS) as Workload["name"][];
-  const workloads = Array.from({ length: 3 }, () => {
+  const workloads = Array.from({ length: 4 }, () => {
     const share = (1 + random.below(10)) / 10;
     return {
       name: names.splice(random.below(names.length), 1)[0] as Workload["name"],
