@@ -57,6 +57,7 @@ const REQUIRED = [
   ...inFolder("test/release", ["data", "postgres-data", "surface", "types", "flag-defaults", "member-defaults"]),
   ...inFolder("test/release", ["differential", "edited-tests", "generated-programs"]),
   ...inFolder("test/release", ["mixed-scenarios", "releases", "rolling-upgrade"]),
+  "test/release/deployments/sample.test.ts",
   ...inFolder("test/simulation", ["partition-latency", "partition-owners", "smoke"]),
   // No request returns what its role may not read.
   "test/conformance/readable-keys.slow.test.ts",
@@ -82,6 +83,7 @@ const OPT_OUTS = [
 const SEARCHES = [
   "{fuzz,mutants-*,mutation,properties,simulation,steady-load}",
   "**/{swarm,*exhaustive,generated-*,combinations}.soak.test.ts",
+  "test/release/deployments/search.soak.test.ts",
 ];
 
 /** @typedef {import("../tests/jobs.mjs").Job} Job */

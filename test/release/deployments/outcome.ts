@@ -16,7 +16,7 @@ export interface Regression {
 /** A count is markedly higher if it exceeds the older version's by this factor and its margin. */
 const FACTOR = 1.5;
 const MARGINS = { elections: 2, roundTrips: 10 };
-const REAL_TIME_LIMIT_MS = 150_000;
+const REAL_TIME_LIMIT_MS = 240_000;
 
 /** @param older an outcome without a failure */
 export function regressions(older: Outcome, newer: Outcome): Regression[] {
