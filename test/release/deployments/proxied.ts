@@ -20,7 +20,7 @@ export function drawProxied(random: Seeded) {
     proxy: random.pick(["nginx", "haproxy"] as const),
     route: random.pick(["/", "/etcdserverpb."]),
     proxyTimeoutS: random.pick([60, 3_600]),
-    slowMs: random.pick([0, 3_000, 20_000, 40_000]),
+    slowMs: random.pick([0, 3_000, 20_000, 55_000]),
     sessionTtlMs: random.pick([10_000, 60_000]),
     application: drawApplication(random, { bytes: 2 * MIB, calls: 40 }),
   };

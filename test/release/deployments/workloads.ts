@@ -31,7 +31,11 @@ export interface Context {
 const BATCH_KEYS = 100;
 /** What a small key takes in a store. */
 const KEY_BYTES = 500;
-const MAX_ATTEMPTS = 12;
+const MAX_ATTEMPTS = 15;
+/** A key-value call has a short timeout, so an application repeats it after these errors. */
+const TRANSIENT = ["TIMEOUT", "OUTCOME_UNKNOWN", "UNAVAILABLE", "NO_LEADER"];
+/** The other calls wait by themselves, once the client has a session. */
+const NO_SESSION = ["UNAVAILABLE"];
 const BURST_GAP_MS = 6_000;
 
 const WORKLOADS = {
@@ -62,19 +66,21 @@ const WORKLOADS = {
   },
 
   async locks({ q }: Context, { calls, concurrency }: Workload, prefix: string) {
-    await inParallel(calls, concurrency, (n) => q.lock(`${prefix}/${n % 8}`).run(() => undefined));
+    await inParallel(calls, concurrency, (n) =>
+      retry(() => q.lock(`${prefix}/${n % 8}`).run(() => undefined), NO_SESSION),
+    );
   },
 
   async transactions({ q, database }: Context, { calls, concurrency }: Workload, prefix: string) {
-    await inParallel(calls, concurrency, (n) =>
+    const pay = (n: number) =>
       q.transaction(
         async (tx) => {
           if (database !== undefined) await tx.on(database).query("insert into orders values ($1)", [n]);
           await tx.on(q.kv).put(`${prefix}/${n}`, "paid");
         },
         { timeoutMs: 60_000 },
-      ),
-    );
+      );
+    await inParallel(calls, concurrency, (n) => retry(() => pay(n), NO_SESSION));
   },
 };
 
@@ -119,14 +125,12 @@ function putMany({ q, put }: Context, count: number, keyOf: (n: number) => strin
   });
 }
 
-/** Repeats a key-value call after a timeout or an election, as an application does. The other calls wait by themselves. */
-async function retry<T>(call: () => Promise<T>): Promise<T> {
+async function retry<T>(call: () => Promise<T>, codes: readonly string[] = TRANSIENT): Promise<T> {
   for (let attempt = 1; ; attempt++) {
     try {
       return await call();
     } catch (error) {
-      const isTransient = /^(TIMEOUT|OUTCOME_UNKNOWN|UNAVAILABLE|NO_LEADER)$/.test((error as { code: string }).code);
-      if (!isTransient || attempt === MAX_ATTEMPTS) throw error;
+      if (!codes.includes((error as { code: string }).code) || attempt === MAX_ATTEMPTS) throw error;
     }
   }
 }
