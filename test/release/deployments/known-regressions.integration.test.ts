@@ -12,7 +12,7 @@ import { versionOf } from "./version.ts";
 
 const KNOWN = [
   ["configured history stops writes", "simulated", 23, /^overwrites failed with NO_SPACE/],
-  ["default history refuses a deletion", "simulated", 478, /^bulkDeletion failed with NO_SPACE/],
+  ["default history refuses a deletion", "simulated", 478, /^bulkDeletion failed .* nothing was deleted/],
   ["a preferred leader on a slow link flaps", "simulated", 57, /^elections rose/],
   ["a wrapped pool's commits wait for a standby one at a time", "postgres", 37, /^roundTrips rose/],
   ["HAProxy's 503 turns a slow store into an outage", "proxied", 197, /has been unreachable/],

@@ -42,7 +42,7 @@ export async function runPostgres(
   const database = postgres("orders", { url, pool, wrapper: wrap(pool) }[deployment.pool]);
   cleanUp.defer(() => void database.close());
   const q = await (store === "postgres"
-    ? connect(url, { defaults })
+    ? connect(url, { defaults, connectTimeoutMs: 120_000 })
     : start({ dataDir: temporaryDirectory(), defaults }));
   cleanUp.defer(() => q.close({ timeoutMs: 1_000 }).catch(() => undefined));
 
