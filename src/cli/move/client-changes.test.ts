@@ -91,3 +91,20 @@ test("a change while the copy is being discarded stops this run and the next", a
       await isKept({ store });
     });
 });
+
+test("a watch that skips a deletion does not allow a rerun", async (t) => {
+  for (const isProgressReported of [true, false])
+    await withCopy(async ({ store, kv, expire }) => {
+      await kv.delete("a");
+      if (!isProgressReported) await expire();
+      const watch = store.watch.bind(store);
+      t.mock.method(store, "watch", async function* (request) {
+        for await (const batch of watch(request)) {
+          if (batch.events[0]?.kv.key !== "a") yield batch;
+          else if (isProgressReported) yield { ...batch, events: [] };
+        }
+      });
+      assert.match((await readUnfinishedCopy(store)).change.detail, /its history lacks revision \d+/);
+      await isKept({ store });
+    });
+});

@@ -36,18 +36,23 @@ export async function findClientChange(
   const start = hasGaps ? since.revision : Math.max(since.revision, marker.modRevision);
   if (start >= revision) return null;
   const range = { key: NO_END, rangeEnd: NO_END, startRevision: start + 1 };
+  let checked = start;
   try {
     // A watch can start at the compacted revision, but may lack its deletions and previous values.
     await store.range(rangeRequest(marker.key, { revision: start }));
     for await (const batch of store.watch({ ...range, prevKv: true, without: [], progress: true })) {
-      const isRelevant = batch.revision <= revision && !batch.events.some(({ kv }) => kv.key === marker.key);
-      const change = isRelevant ? await lastingChange(store, batch.events) : null;
-      if (change !== null || batch.revision >= revision) return change;
+      if (batch.revision <= checked) continue;
+      // Every revision has an event, so one that the watch skips could hide a deletion.
+      if (batch.revision !== checked + 1 || batch.events.length === 0) break;
+      const isOwn = batch.events.some(({ kv }) => kv.key === marker.key);
+      const change = isOwn ? null : await lastingChange(store, batch.events);
+      if (change !== null || ++checked === revision) return change;
     }
   } catch (error) {
     if (!hasCode(error, "COMPACTED")) throw error;
+    return { isCertain: false, detail: `it changed after revision ${start}, and that history is compacted` };
   }
-  return { isCertain: false, detail: `it changed after revision ${start}, and that history is compacted` };
+  return { isCertain: false, detail: `its history lacks revision ${checked + 1}` };
 }
 
 async function lastingChange(store: Store, events: readonly WatchEvent[]): Promise<ClientChange | null> {
@@ -57,7 +62,7 @@ async function lastingChange(store: Store, events: readonly WatchEvent[]): Promi
     if (type === "delete" || kv.version > 1) leases.push(prevKv?.lease ?? 0n);
     for (const lease of leases) {
       if (ended.has(lease)) continue;
-      if (lease === 0n || (await store.leaseState(lease, false)).ttlSeconds >= 0) {
+      if (lease === 0n || !(await hasEnded(store, lease))) {
         const action = type === "put" ? "written" : "deleted";
         return { isCertain: true, detail: `the key ${JSON.stringify(textOf(kv.key))} was ${action}` };
       }
@@ -65,6 +70,12 @@ async function lastingChange(store: Store, events: readonly WatchEvent[]): Promi
     }
   }
   return null;
+}
+
+async function hasEnded(store: Store, lease: LeaseId): Promise<boolean> {
+  const { ttlSeconds, grantedTtlSeconds } = await store.leaseState(lease, false);
+  // PostgreSQL deletes the keys of a large expired lease in steps. Until the last one, the lease exists with a granted TTL of 0.
+  return ttlSeconds < 0 || grantedTtlSeconds === 0;
 }
 
 /** Returns the checkpoint of a marker that records none: one of 0.7, or one that was loaded into PostgreSQL. */
