@@ -121,3 +121,12 @@ test("a participant has prepared only if the record has its name, or is from a r
   await q.kv.put("txn/branch/quorate-1", '{"writes":[],"reads":[],"hasRanges":false}');
   assert.deepEqual(await prepared(), [true, true]);
 });
+
+test("a service that has lost its branch does not take another participant's record for its vote", async (t) => {
+  const { stock, orders } = setUp(t);
+  const branch = await orders.remote.begin("quorate-1", {});
+  await branch.handle.call("put");
+  orders.restart();
+  await (await begin(stock)).prepare({});
+  await assert.rejects(branch.prepare({}), { code: "BRANCH_OVER" });
+});

@@ -49,7 +49,7 @@ export function audit(q: Quorate, services: Services, name: string, stop: AbortS
         } catch (error) {
           // keepLeading() handles an outage of the cluster. An outage of a service aborts the transaction.
           if (!hasCode(error, "TRANSACTION_ABORTED")) throw error;
-          if (!signal.aborted) console.warn(`audit postponed: ${String(error.cause)}`);
+          if (!signal.aborted) console.warn(`audit postponed: ${error.message}`);
         }
       }
     },

@@ -159,7 +159,10 @@ export class Branches<Handle> {
     // Without an entry, the service may have restarted, or another instance may have prepared the branch, so ask the
     // participant.
     if (entry === undefined) {
-      if ((await this.#participant.status(transaction, call)) === "prepared") return "yes";
+      const isPrepared =
+        (await this.#participant.hasPrepared?.(transaction, call)) ??
+        (await this.#participant.status(transaction, call)) === "prepared";
+      if (isPrepared) return "yes";
       throw branchEnded(transaction);
     }
     return await this.#runOnce(transaction, entry, "prepare", call, async (branch) => {
