@@ -15,7 +15,7 @@ for (const kind of [MARIADB, MYSQL]) {
     let server: MariadbServer;
     let pool: Pool;
     const count = async (from: string): Promise<number> => (await pool.query(`select 1 from ${from}`))[0].length;
-    const sessionsWith = (ids: readonly number[]) => `information_schema.processlist where id in (${ids})`;
+    const sessionsWith = (ids: readonly number[]) => `information_schema.processlist where id in (${ids.join()})`;
 
     /** Prepares branches in an instance that keeps their sessions. On MySQL they stay attached, unless `detach` is set. */
     async function prepare(t: TestContext, names: readonly string[], detach = false) {

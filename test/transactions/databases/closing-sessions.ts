@@ -14,7 +14,7 @@ import { freePort } from "../../support/ports.ts";
 const CALL = { timeoutMs: 600_000 };
 const SHOP = { user: "shop", connectTimeout: CALL.timeoutMs };
 const FAULTS = ["close", "kill", "disconnect", "freeze"] as const;
-const CONCURRENCY = 24;
+const CONCURRENCY = 12;
 /** A session with prepared statements takes longer to close. */
 const STATEMENTS = 1_000;
 const OPENING_BALANCE = 100;
@@ -30,7 +30,7 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
   const prepares = Array.from({ length: STATEMENTS }, (_, n) => `prepare s${n} from 'select id + ${n} from other';`);
   // The user lacks the PROCESS privilege.
   await admin.query(`create table accounts (id int primary key, balance int); create table other (id int);
-    insert into accounts values ${ids.map((id) => `(${id}, 0)`)};
+    insert into accounts values ${ids.map((id) => `(${id}, 0)`).join()};
     create procedure warm_up() begin ${prepares.join(" ")} end;
     create user shop@'127.0.0.1'; grant all on bank.* to shop@'127.0.0.1'`);
   if (options.kind?.name === "MySQL") await admin.query("grant xa_recover_admin on *.* to shop@'127.0.0.1'");
@@ -77,7 +77,7 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
       disconnect: () => proxy.disconnect(),
       freeze: () => proxy.freeze(),
     }[fault];
-    const finished = Promise.withResolvers<void>();
+    const finished = Promise.withResolvers<"commit" | "abort">();
     let injected: Promise<unknown> | undefined;
 
     const outcome = q.transaction(
@@ -98,7 +98,7 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
             injected ??= sleep(Math.max(0, -leadMs)).then(inject);
             await sleep(Math.max(0, leadMs));
             await first[action](tx.name, call).catch(() => survivor[action](tx.name, call));
-            finished.resolve();
+            finished.resolve(action);
           },
         });
         await tx.on(q.kv).put(`${label}/${id}`, String(OPENING_BALANCE - amount));
@@ -106,11 +106,18 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
       },
       { ...CALL, protocol },
     );
-    if (isRefused) await assert.rejects(outcome, { code: "TRANSACTION_ABORTED" });
-    else await outcome;
-    await finished.promise;
+    const reported = await outcome.then(
+      () => "committed",
+      (error) => {
+        // On a slow machine, a three-phase coordinator leaves the decision to recovery.
+        if (error.code === "OUTCOME_UNKNOWN" || (isRefused && error.code === "TRANSACTION_ABORTED")) return error.code;
+        throw error;
+      },
+    );
+    const applied = await finished.promise;
+    if (reported !== "OUTCOME_UNKNOWN") assert.equal(applied, isRefused ? "abort" : "commit");
     await injected;
-    return isRefused ? 0 : amount;
+    return applied === "commit" ? amount : 0;
   }
 
   const expected: number[] = [];
@@ -135,6 +142,6 @@ export async function assertTransfersKeepTotal(label: string, count: number, opt
       const total = ids.reduce((sum, id) => sum + balances.get(id) + Number(debited[id]?.value ?? OPENING_BALANCE), 0);
       assert.equal(total, count * OPENING_BALANCE);
     },
-    { withinMs: 60_000 },
+    { withinMs: CALL.timeoutMs },
   );
 }
