@@ -8,9 +8,11 @@ import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
+import { kvParticipants } from "./scenarios/kv-participant.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
 import { limitedRetries } from "./scenarios/limited-retries.ts";
+import { partitions } from "./scenarios/partitions.ts";
 import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
@@ -32,12 +34,14 @@ const SCENARIOS = Object.entries({
   ...deploys,
   ...versionedDefaults,
   ...limitedRetries,
+  ...kvParticipants,
   copiedErrors,
   endedBackoff,
   failingSteps,
   keptSteps,
   largeSteps,
   lateOutcome,
+  partitions,
   replicas,
   replicaHints,
   uniqueKeys,
@@ -61,6 +65,7 @@ test(`${LATEST} takes over`, { ...OPTIONS, skip: missingHistory(LATEST) }, async
       name,
       saved,
       hasLeases: true,
+      hasSessions: true,
     });
   };
   await Promise.all(SCENARIOS.map(([name, scenario]) => t.test(name, () => takeOver(name, scenario))));
