@@ -76,7 +76,8 @@ test("the tarball holds the package's files and licences, and no tests", () => {
     paths.filter((path) => !belongs(path)),
     [],
   );
-  for (const rules of ["alerts", "alerts-overdue"]) assert.ok(paths.includes(`deploy/monitoring/${rules}.yaml`));
+  for (const rules of ["alerts", "alerts-overdue", "alerts-store"])
+    assert.ok(paths.includes(`deploy/monitoring/${rules}.yaml`));
   assert.ok(paths.includes("dist/THIRD-PARTY-LICENSES.txt"));
   const notices = readFileSync(app.path("node_modules/quorate/dist/THIRD-PARTY-LICENSES.txt"), "utf8");
   for (const name of ["react", "react-dom", "chart.js", "bcryptjs"]) assert.ok(notices.includes(`==== ${name} `), name);

@@ -237,6 +237,8 @@ export interface QuotaStatus {
   readonly sizeBytes: number;
   /** 0 or less if there is none, and 0 if an etcd does not report it. */
   readonly quotaBytes: number;
+  /** The size that fits into the member's memory. Absent unless it is below the quota. */
+  readonly memoryLimitBytes?: number;
   readonly isEtcd: boolean;
 }
 

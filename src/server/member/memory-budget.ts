@@ -99,7 +99,7 @@ function memoryCeiling({ total, heap }: MemoryLimits): MemoryCeiling {
  * data. History then stops no writes, so if it is configured too, it is compacted only for a deletion that needs that.
  */
 export function memoryGuardOptions(
-  options: DataLimits & Pick<MemberOptions, "autoCompaction" | "hasZeroRetention">,
+  options: DataLimits & Pick<MemberOptions, "autoCompaction"> & { readonly hasZeroRetention?: boolean },
   { memoryCeiling: ceiling, hasFittedQuota = false }: Partial<MemberTuning>,
 ): MemoryGuardOptions | null {
   if (ceiling === undefined) return null;

@@ -33,6 +33,8 @@ export interface ReplicaStatus {
   readonly historyBytes: number;
   readonly diskBytes: number;
   readonly quotaBytes: number;
+  /** The quota, or the lower size of live data that this member's memory holds. Default: `quotaBytes`. */
+  readonly limitBytes?: number;
   readonly diskFull: boolean;
   /** Number of commands proposed on this member that have no result yet. */
   readonly pending: number;

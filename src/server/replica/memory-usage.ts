@@ -35,6 +35,27 @@ export function freeBytes(options: MemoryGuardOptions, keyspace: Keyspace, share
   return options.mayCompact ? forLiveData : Math.min(forLiveData, share * ceiling - keyspace.heapBytes);
 }
 
+/**
+ * Returns the size of live data at which writes would be refused, if the store grew without changing its composition. It
+ * is the quota unless memory sets a lower limit. Live data divided by it is the fraction of the store that is in use.
+ */
+export function storageLimit(
+  { quotaBytes, keyReserveBytes = 0 }: { readonly quotaBytes: number; readonly keyReserveBytes?: number },
+  memory: MemoryGuardOptions | null,
+  keyspace: Keyspace,
+): number {
+  const { liveBytes, keyCount } = keyspace;
+  const scaled = (limit: number, used: number): number =>
+    used === liveBytes || liveBytes === 0 ? limit : Math.max(1, (limit * liveBytes) / used);
+  const limits = [scaled(quotaBytes, liveBytes + keyCount * keyReserveBytes)];
+  if (memory?.limitsData === true) {
+    const ceiling = heapCeiling(memory);
+    limits.push(memory.totalBytes, scaled(ceiling - memory.minHistoryBytes, keyspace.liveHeapBytes));
+    if (!memory.mayCompact) limits.push(scaled(ceiling, keyspace.heapBytes));
+  }
+  return Math.floor(Math.min(...limits));
+}
+
 export function memoryAdvice({ mayCompact }: MemoryGuardOptions): string {
   return `delete keys${mayCompact ? "" : " and compact the history"}, or raise the memory or heap limit of every member`;
 }

@@ -39,6 +39,7 @@ import { Transfers } from "./leadership-transfers.ts";
 import type { LeaseClock } from "./lease-clock.ts";
 import type { Leasing } from "./leasing.ts";
 import { Maintenance } from "./maintenance.ts";
+import { storageLimit } from "./memory-usage.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { Outbox } from "./outbox.ts";
 import { PeerMeter } from "./peer-meter.ts";
@@ -400,6 +401,7 @@ export class GroupReplica implements Replica {
       historyBytes,
       diskBytes: this.#options.diskBytes(),
       quotaBytes: this.#options.compactor.quotaBytes,
+      limitBytes: storageLimit(this.#options.compactor, this.#options.memoryGuard ?? null, this.keyspace),
       diskFull: this.#diskFull,
       pending: this.#proposer.pending,
       leaderlessMs: this.#leaderTracker.leaderlessMs,

@@ -59,6 +59,7 @@ export async function readQuotaStatus(calls: Calls, ctx: OperationContext): Prom
   return {
     sizeBytes: Number(response.dbSize),
     quotaBytes: Number(response.dbSizeQuota),
+    ...(response.dbSizeMemoryLimit > 0n ? { memoryLimitBytes: Number(response.dbSizeMemoryLimit) } : {}),
     isEtcd: response.engine === "",
   };
 }

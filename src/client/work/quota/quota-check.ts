@@ -1,6 +1,6 @@
 /**
- * Warns before tasks and messages fill a cluster's quota. The client's own writes trigger the check, so it has no timer,
- * and an idle client makes no request.
+ * Warns before tasks and messages fill a cluster's quota or memory. The client's own writes trigger the check, so it has
+ * no timer, and an idle client makes no request.
  */
 
 import { logOf } from "../../../shared/arguments/warning.ts";
@@ -89,30 +89,36 @@ class QuotaCheck {
     const mayBeDefault = isEtcd && sizeBytes <= ETCD_DEFAULT_QUOTA_BYTES;
     const quotaBytes = status.quotaBytes || (mayBeDefault ? ETCD_DEFAULT_QUOTA_BYTES : 0);
     if (quotaBytes <= 0) return;
-    this.#stepBytes = STEP * quotaBytes;
+    const limitBytes = status.memoryLimitBytes ?? quotaBytes;
+    this.#stepBytes = STEP * limitBytes;
     const levelsAt = (fraction: number): number => LEVELS.filter((level) => fraction >= level).length;
-    const used = sizeBytes / quotaBytes;
+    const used = sizeBytes / limitBytes;
     this.#reportedLevels = Math.min(this.#reportedLevels, levelsAt(used + HYSTERESIS));
     if (levelsAt(used) <= this.#reportedLevels) return;
     this.#reportedLevels = levelsAt(used);
-    const message = warningOf(status, quotaBytes, await surveySpace(this.#store, new Set(this.#own)));
-    logOf(this.#store.clock).warn(message, "QUORATE_STORAGE_QUOTA", { sizeBytes, quotaBytes });
+    const message = warningOf(status, limitBytes, await surveySpace(this.#store, new Set(this.#own)));
+    const fields = { sizeBytes, quotaBytes, ...(limitBytes < quotaBytes ? { limitBytes } : {}) };
+    logOf(this.#store.clock).warn(message, "QUORATE_STORAGE_QUOTA", fields);
   }
 }
 
-function warningOf(status: QuotaStatus, quotaBytes: number, { usages, isComplete }: Survey): string {
+function warningOf(status: QuotaStatus, limitBytes: number, { usages, isComplete }: Survey): string {
   const { sizeBytes, isEtcd } = status;
   const quota = status.quotaBytes === 0 ? "etcd's default quota" : "its quota";
+  const isMemory = status.memoryLimitBytes !== undefined;
   const largest = usages.filter(({ bytes }) => bytes >= sizeBytes / 200).sort((a, b) => b.bytes - a.bytes);
   const parts = [
-    `the store uses ${Math.floor((100 * sizeBytes) / quotaBytes)}% of ${quota} (${mib(sizeBytes)} of ${mib(quotaBytes)}), at which writes and locks fail with NO_SPACE`,
+    `the store uses ${Math.floor((100 * sizeBytes) / limitBytes)}% of ${isMemory ? "its memory limit" : quota} (${mib(sizeBytes)} of ${mib(limitBytes)}), at which writes and locks fail with NO_SPACE`,
     ...largest.slice(0, MAX_NAMED).map(describe),
   ];
   if (!isComplete) parts.push("this client could not measure all task types, queues and topics");
   else if (usages.reduce((sum, { bytes }) => sum + bytes, 0) < sizeBytes / 2)
     parts.push("most of the space seems to be outside tasks, queues and topics");
   if (isEtcd) parts.push("etcd also counts old revisions, so set --auto-compaction-retention and run `etcdctl defrag`");
-  parts.push(`for more space, raise --quota-backend-bytes${isEtcd ? "" : " (quotaBackendBytes in start())"}`);
+  const remedy = isMemory
+    ? "the memory or heap limit (--max-old-space-size) of every member"
+    : `--quota-backend-bytes${isEtcd ? "" : " (quotaBackendBytes in start())"}`;
+  parts.push(`for more space, raise ${remedy}`);
   return parts.join("; ");
 }
 

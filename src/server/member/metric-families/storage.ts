@@ -29,6 +29,14 @@ export function addStorageMetrics(metrics: Metrics, replica: Replica, openStream
     "Quota for live data in bytes, or 0 if unlimited.",
     () => replica.status().quotaBytes,
   );
+  metrics.gauge(
+    "quorate_storage_limit_bytes",
+    "Size of live data at which writes are refused: the quota, or what fits into this member's memory if that is less.",
+    () => {
+      const { limitBytes, quotaBytes } = replica.status();
+      return limitBytes ?? quotaBytes;
+    },
+  );
   metrics.total(
     "etcd_debugging_server_lease_expired_total",
     "Number of leases expired by this member.",

@@ -40,7 +40,7 @@ export function maintenanceMethods(context: ServiceContext, options: Maintenance
   return [
     snapshotMethod(context, options),
     unaryMethod("/etcdserverpb.Maintenance/Status", StatusRequestSchema, StatusResponseSchema, ({ withEngine }) => {
-      const { engine, liveBytes } = replica.status();
+      const { engine, liveBytes, limitBytes = limits.quotaBytes } = replica.status();
       // Reports the size of live data, which is what the quota counts. History is excluded, because it would look like
       // space to defragment. As in etcd, the size is never 0: since 3.6, `etcdctl endpoint status` divides by the size
       // and would crash.
@@ -64,6 +64,7 @@ export function maintenanceMethods(context: ServiceContext, options: Maintenance
         isLearner: view.isLearner,
         errors,
         engine: withEngine ? (options.engine ?? "") : "",
+        dbSizeMemoryLimit: withEngine && limitBytes < limits.quotaBytes ? BigInt(limitBytes) : 0n,
       };
     }),
     unaryMethod(
