@@ -38,9 +38,9 @@ export async function runPostgres(
   const pool = new pg.Pool({ connectionString: url, max: poolSize }).on("error", () => undefined);
   pool.on("connect", (client) => client.on("error", () => undefined));
   // After a failure, connections may stay borrowed until the next reset, so nothing waits for the pools.
-  cleanUp.defer(() => void pool.end());
+  cleanUp.defer(() => void pool.end().catch(() => undefined));
   const database = postgres("orders", { url, pool, wrapper: wrap(pool) }[deployment.pool]);
-  cleanUp.defer(() => void database.close());
+  cleanUp.defer(() => void database.close().catch(() => undefined));
   const q = await (store === "postgres"
     ? connect(url, { defaults, connectTimeoutMs: 120_000 })
     : start({ dataDir: temporaryDirectory(), defaults }));

@@ -7,16 +7,17 @@ let worker: Worker | undefined;
 
 /** Like `runSimulated`. Only one call may be in flight. */
 export const runInThread: typeof runSimulated = async (...args) => {
-  worker ??= new Worker(import.meta.filename, { execArgv: ["--no-warnings"] });
+  worker ??= new Worker(import.meta.filename, { execArgv: ["--no-warnings"] }).on("error", () => (worker = undefined));
   worker.ref();
   worker.postMessage(args);
   const [outcome] = await once(worker, "message");
-  worker.unref();
+  worker?.unref();
   return outcome;
 };
 
 if (!isMainThread) {
-  parentPort?.on("message", async (args: Parameters<typeof runSimulated>) => {
-    parentPort?.postMessage(await runSimulated(...args).catch((error) => ({ failure: String(error.stack) })));
+  parentPort?.on("message", (args: Parameters<typeof runSimulated>) => {
+    // A rejection ends the thread, and the caller gets its error.
+    void runSimulated(...args).then((outcome) => parentPort?.postMessage(outcome));
   });
 }

@@ -25,7 +25,7 @@ export async function openSlowStore(memberUrl: string) {
   }
 
   const server = createServer({ maxSessionMemory: 100 });
-  server.on("stream", (stream, headers) => relay(stream, headers).catch(() => stream.destroy()));
+  server.on("stream", (stream, headers) => void relay(stream, headers).catch(() => stream.destroy()));
   await once(server.listen(0, "127.0.0.1"), "listening");
   return {
     port: (server.address() as AddressInfo).port,
