@@ -132,7 +132,7 @@ export class Workers {
       await worker.drain({ timeoutMs: drainTimeoutMs }).finally(() => notice.cancel());
     } catch (error) {
       if (hasCode(error, "TIMEOUT")) {
-        worker.abortHandlers?.(error as QuorateError);
+        worker.abortHandlers?.(error);
         this.#log(
           "warn",
           handler,

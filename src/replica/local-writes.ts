@@ -170,7 +170,7 @@ async function retrying<R, W, T>(
     try {
       return await send({ signal: ctx.signal });
     } catch (error) {
-      if (hasCode(error, "OUTCOME_UNKNOWN")) commit.doubt = error as Error;
+      if (hasCode(error, "OUTCOME_UNKNOWN")) commit.doubt = error;
       else if (!isRetryable(error)) throw error;
     }
   }

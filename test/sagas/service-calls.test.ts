@@ -137,7 +137,7 @@ const withBranch = (fields) => (participant) => ({
 for (const [title, fields, code] of [
   ["has no savepoints", { savepoint: undefined }, "BRANCH_OVER"],
   ["has changes that no rollback undoes", { irreversibleChanges: "a mail was sent" }, "PARTIALLY_COMMITTED"],
-]) {
+] as const) {
   test(`after a failed call, a branch that ${title} can only abort`, async (t) => {
     const { q, service, stored, handler } = setUp(t, { atomicCalls: true, wrap: withBranch(fields) });
     for (const isAlone of [true, false]) {
@@ -245,7 +245,7 @@ test("an operation receives its schema's output, and a bad name or input names t
   const weigh = serviceOperation((_keys, { count, unit }, { path }) => `${path} ${count} ${unit}`, { input });
   const { q, service } = setUp(t, { atomicCalls: true, operations: { weigh } });
   await q.transaction(async (tx) => {
-    const { call } = tx.on(service);
+    const call = (name, body) => tx.on(service).call(name, body);
     await assert.rejects(call("weigh", { count: "2" }), { code: "INVALID_ARGUMENT", message: /input of weigh.*count/ });
     for (const name of ["wiegh", "constructor", "__proto__"])
       await assert.rejects(call(name), { code: "NOT_FOUND", message: /use one of put, get, fail, weigh/ });

@@ -28,9 +28,9 @@ const operations = {
     for (const account of ACCOUNTS[books.service]) total += await balanceOf(books, account);
     return total;
   },
-  async statements(books: Books, { partition, fence, accounts }: StatementRun): Promise<void> {
+  async statements(this: void, books: Books, { partition, fence, accounts }: StatementRun): Promise<void> {
     // The partition's lock is in the cluster, so q.guard() cannot protect this store. Check the fencing token here.
-    const highest = String((await books.get(`fence/${partition}`)) ?? 0);
+    const highest = ((await books.get(`fence/${partition}`)) ?? "0") as string;
     if (BigInt(fence) < BigInt(highest)) throw new Error(`partition ${partition} has a later owner`);
     await books.put(`fence/${partition}`, fence);
     for (const account of accounts)

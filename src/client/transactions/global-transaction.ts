@@ -159,7 +159,7 @@ export class RunningTransaction implements GlobalTransaction {
     );
     // The SQL barrier reports irreversible changes by throwing `PARTIALLY_COMMITTED`, which may also arrive through an
     // HTTP participant.
-    if (changes.length === 0 && hasCode(cause, "PARTIALLY_COMMITTED")) return cause as QuorateError;
+    if (changes.length === 0 && hasCode(cause, "PARTIALLY_COMMITTED")) return cause;
     return changes.length === 0 ? null : partiallyCommitted(changes.join("; "), cause, unanswered);
   }
 

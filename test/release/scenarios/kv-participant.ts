@@ -10,7 +10,7 @@ function service({ api, q, name }: Context) {
   const balances = q.kv.namespace(`${name}/`).of(api.json<number>());
   const handler = api.participantHandler(api.kvParticipant("bank", balances), {
     secret,
-    work: async (keys, { body }) => void (await keys.put("ada", ((await keys.get("ada"))?.value ?? 0) + Number(body))),
+    work: async (keys, { body }) => await keys.put("ada", ((await keys.get("ada"))?.value ?? 0) + Number(body)),
   });
   const bank = api.httpParticipant("bank", "http://bank", {
     secret,

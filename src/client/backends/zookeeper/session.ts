@@ -120,7 +120,7 @@ export class Session {
       } catch (error) {
         if (this.#end !== null || round !== this.#round) return;
         if (!hasCode(error, "UNAVAILABLE")) return this.#failed(error as QuorateError);
-        failures.push(error as QuorateError);
+        failures.push(error);
       }
     }
     const cause = failures.length === 1 ? failures[0] : new AggregateError(failures);

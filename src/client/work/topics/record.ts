@@ -42,7 +42,7 @@ export function decodeRecord(key: ByteString, value: ByteString): TopicRecord {
     return { ...parseRecord(key, value), decodeError: null };
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
-    return { envelope: {}, payload: value, decodeError: error as QuorateError };
+    return { envelope: {}, payload: value, decodeError: error };
   }
 }
 

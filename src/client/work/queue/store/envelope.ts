@@ -72,6 +72,6 @@ export function decodeLenient(key: ByteString, value: ByteString, partition: num
     return { envelope, payload, decodeError: null };
   } catch (error) {
     if (!hasCode(error, "MALFORMED")) throw error;
-    return { envelope: { l: partition, p: 0, at: 0 }, payload: value, decodeError: error as QuorateError };
+    return { envelope: { l: partition, p: 0, at: 0 }, payload: value, decodeError: error };
   }
 }

@@ -184,8 +184,7 @@ async function checkedPlan(
     try {
       await checkRetry(typeContext.otherType(child.type), child.id, { keepSteps }, ctx);
     } catch (error) {
-      if (hasCode(error, "FAILED_PRECONDITION"))
-        throw retryRefused(id, (say) => childRefused(child, error as Error, say));
+      if (hasCode(error, "FAILED_PRECONDITION")) throw retryRefused(id, (say) => childRefused(child, error, say));
       // The retry itself needs no access to the children, and the parent's worker checks them again.
       if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
     }
