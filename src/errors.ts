@@ -107,7 +107,7 @@ export class QuorateError extends Error {
  */
 export function hasCode<Code extends BuiltInErrorCode>(
   error: unknown,
-  ...codes: readonly Code[]
+  ...codes: readonly [Code, ...Code[]]
 ): error is QuorateError & { readonly code: Code } {
   return error instanceof QuorateError && codes.includes(error.code as Code);
 }

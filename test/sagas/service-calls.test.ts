@@ -120,6 +120,27 @@ test("atomicCalls refuses the writes of code that continues after its call has f
   assert.deepEqual(await stored(), ["k3=kept"]);
 });
 
+test("atomicCalls undoes a call whose result is too large, or that has not awaited its handle", async (t) => {
+  const operations = {
+    async large(keys, length) {
+      await keys.put(`k${length}`, "kept");
+      return "x".repeat(length);
+    },
+    async hasty(keys) {
+      await keys.put("k1", "half");
+      keys.put("k2", "half").catch(() => undefined);
+    },
+  };
+  const { q, service, stored } = setUp(t, { atomicCalls: true, operations, locking: { locking: "pessimistic" } });
+  const fitting = 1024 ** 2 - '{"body":""}'.length;
+  await q.transaction(async (tx) => {
+    assert.equal(await caught(tx.on(service).call("large", fitting + 1)), "RESPONSE_TOO_LARGE");
+    assert.equal(await caught(tx.on(service).call("large", fitting)), "ok");
+    await assert.rejects(tx.on(service).call("hasty"), /await every one/);
+  });
+  assert.deepEqual(await stored(), [`k${fitting}=kept`]);
+});
+
 test("what a failed call has read must still hold at the commit", async (t) => {
   const { q, store, service } = setUp(t, { atomicCalls: true });
   const running = q.transaction(async (tx) => {
@@ -253,5 +274,6 @@ test("an operation receives its schema's output, and a bad name or input names t
   });
   for (const operations of [undefined, [], new Map(), { weigh: input }])
     assert.throws(() => serviceOperations(operations), { code: "INVALID_ARGUMENT" });
+  assert.throws(() => serviceOperations({ weigh }, { input }), /wrap its operation in serviceOperation/);
   assert.throws(() => serviceOperation(() => 1, { input: {} }), { code: "INVALID_ARGUMENT" });
 });

@@ -21,6 +21,7 @@ const work = serviceOperations({
   total: (_sql: PostgresHandle) => 1,
   clear: async (_sql: PostgresHandle, _item: string | null) => {},
   find: (_sql: PostgresHandle, item?: string) => item,
+  stamp: (_sql: PostgresHandle, times: { at?: Date; tags: string[] }) => [{ at: times.at ?? new Date() }],
   set: serviceOperation((_sql: PostgresHandle, { count }) => count.toFixed(), {
     input: z.object({ count: z.number().default(1) }),
   }),
@@ -43,6 +44,9 @@ export async function coordinate(q: Quorate, tx: GlobalTransaction): Promise<voi
   typeOf(await stock.call("clear")).is<null>(true);
   typeOf(await stock.call("find", "book")).is<string | null>(true);
   typeOf(await stock.call("set", {})).is<string>(true);
+  typeOf(await stock.call("stamp", { tags: ["a"] })).is<{ at: string }[]>(true);
+  // @ts-expect-error the operation would receive a string
+  await stock.call("stamp", { at: new Date(), tags: [] });
   // @ts-expect-error an unknown name
   await stock.call("cuont", "book");
   // @ts-expect-error a wrong input

@@ -328,7 +328,7 @@ export const flags: readonly Flag[] = [
     name: "auto-compaction-retention",
     kind: { type: "retention" },
     fallback: "0",
-    help: "history to retain: a duration or number of hours (periodic), or a revision count; 0 applies only the history budget",
+    help: "history to retain: a duration or number of hours (periodic), or a revision count; 0 applies only the history budget, and setting it also turns early compaction off",
   },
   {
     name: "max-request-bytes",

@@ -48,6 +48,10 @@ export function callEnded(): QuorateError {
   return invalidArgument("the call that received this handle has ended: await every use of the handle in work()");
 }
 
+export function workNotAwaited(calls: number): QuorateError {
+  return invalidArgument(`work() returned with ${calls} uses of its handle still pending: await every one`);
+}
+
 export function notAwaited(calls: number): QuorateError {
   return invalidArgument(
     `the transaction callback returned with ${calls} of its calls still pending: await every call`,

@@ -2,17 +2,13 @@
  * Counts the in-flight calls that a transaction callback makes through its handles. The transaction's work ends when
  * the callback returns, so a call that was not awaited might run only partly, or not at all.
  */
-import { transactionEnded } from "./errors.ts";
+import { callEnded, transactionEnded, workNotAwaited } from "./errors.ts";
 
 export class InFlightCalls {
-  readonly #endedError: () => Error;
+  protected readonly endedError: () => Error = transactionEnded;
   #count = 0;
   #hasEnded = false;
   #onIdle: (() => void) | null = null;
-
-  constructor(endedError: () => Error = transactionEnded) {
-    this.#endedError = endedError;
-  }
 
   get hasEnded(): boolean {
     return this.#hasEnded;
@@ -23,7 +19,7 @@ export class InFlightCalls {
    * @throws QuorateError `INVALID_ARGUMENT` if the callback has ended; otherwise the call's own error
    */
   async run<T>(call: () => Promise<T>): Promise<T> {
-    if (this.#hasEnded) throw this.#endedError();
+    if (this.#hasEnded) throw this.endedError();
     this.#count += 1;
     try {
       return await call();
@@ -45,5 +41,16 @@ export class InFlightCalls {
     await new Promise<void>((resolve) => {
       this.#onIdle = resolve;
     });
+  }
+}
+
+/** The uses of a savepoint's handle, which belongs to one call of a service. */
+export class SavepointCalls extends InFlightCalls {
+  protected override readonly endedError: () => Error = callEnded;
+
+  /** @throws QuorateError `INVALID_ARGUMENT` if calls are in flight */
+  release(): void {
+    const pending = this.end();
+    if (pending > 0) throw workNotAwaited(pending);
   }
 }

@@ -131,11 +131,11 @@ export interface Branch<Handle> {
   savepoint?(): Promise<Savepoint<Handle>>;
 }
 
-/** A state that a branch can return to. Exactly one of its methods is called. */
+/** A state that a branch can return to. It ends with a successful `release`, or else with `rollback`. */
 export interface Savepoint<Handle> {
   /** For the work that follows the savepoint. It should reject calls once `release` or `rollback` has been called. */
   readonly handle: Handle;
-  /** Keeps that work. */
+  /** Keeps that work. It should reject if calls are still in flight, because the work is then incomplete. */
   release(): Promise<void>;
   /** Undoes that work, including calls in flight, and leaves the branch usable. Rejects if it cannot. */
   rollback(call: CallOptions): Promise<void>;

@@ -3,8 +3,7 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { SerialQueue } from "../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
-import { callEnded } from "../errors.ts";
-import { InFlightCalls } from "../handle-calls.ts";
+import { SavepointCalls } from "../handle-calls.ts";
 import type { Savepoint, TransactionName } from "../participant.ts";
 import { branchEnded } from "./errors.ts";
 import type { SqlSession } from "./sql-participant.ts";
@@ -54,19 +53,18 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
   /** The savepoint is set only when a statement needs it, because SET TRANSACTION must come before it. */
   async savepoint(): Promise<Savepoint<Handle>> {
     this.#savepoint = "due";
-    const calls = new InFlightCalls(callEnded);
+    const calls = new SavepointCalls();
     const query: SqlHandle["query"] = (text, values, call) => calls.run(() => this.handle.query(text, values, call));
-    const end = async (): Promise<string> => {
-      await calls.drain();
-      const state = this.#savepoint;
-      this.#savepoint = "none";
-      return state;
-    };
     return {
       handle: { query } as Handle,
-      release: async () => void (await end()),
+      release: async () => {
+        calls.release();
+        this.#savepoint = "none";
+      },
       rollback: async (call) => {
-        const state = await end();
+        await calls.drain();
+        const state = this.#savepoint;
+        this.#savepoint = "none";
         if (state === "failed") throw new Error("the database did not set a savepoint");
         if (state === "set") await this.queue.run(() => this.#undo(call));
       },

@@ -1,7 +1,7 @@
 /** Typed operations of a service. They only dispatch and validate the calls, so the other side may be untyped. */
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { badValue, checkOptions, required, type Spec } from "../../../shared/arguments/check.ts";
+import { badValue, checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import { describe, isPlainObject } from "../../../shared/arguments/describe.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
@@ -33,11 +33,21 @@ export interface ServiceHandle<Service extends ServiceWork<never, ServiceOperati
 type InputArguments<Parameters extends readonly unknown[]> = Parameters["length"] extends 0 | 1
   ? [input?: null, options?: CallOptions]
   : null extends Parameters[1]
-    ? [input?: Parameters[1], options?: CallOptions]
-    : [input: Exclude<Parameters[1], undefined>, options?: CallOptions];
+    ? [input?: Json<Parameters[1], never>, options?: CallOptions]
+    : [input: Json<Exclude<Parameters[1], void>, never>, options?: CallOptions];
 
-// biome-ignore lint/suspicious/noConfusingVoidType: an operation without a result returns void
-type AsJson<Result> = Result extends void ? null : Result;
+type AsJson<Result> = Result extends void ? null : Json<Result, string>;
+
+/** What arrives of a value. A date arrives as a string, which does not suit an operation that expects a date. */
+type Json<T, ForDate> = unknown extends T
+  ? T
+  : T extends string | number | boolean | null | undefined
+    ? T
+    : T extends Date
+      ? ForDate
+      : T extends bigint | ReadonlyMap<unknown, unknown> | ReadonlySet<unknown>
+        ? never
+        : { [Key in keyof T]: Json<T[Key], ForDate> };
 
 /** Options of `serviceOperation`. */
 export interface ServiceOperationOptions<In, Parsed> {
@@ -65,7 +75,12 @@ const OPERATION: Spec<ServiceOperationOptions<unknown, unknown>> = { input: requ
  */
 export function serviceOperations<Handle, Operations>(
   operations: Operations & ServiceOperations<Handle>,
+  ...extra: readonly never[]
 ): ServiceWork<Handle, Operations> {
+  if (extra.length > 0)
+    throw invalidArgument(
+      "serviceOperations takes no options: to validate an input, wrap its operation in serviceOperation()",
+    );
   if (typeof operations !== "object" || operations === null || !isPlainObject(operations))
     throw badValue(operations, "serviceOperations", "operations", "give a plain object with a function for each name");
   const byName = new Map(Object.entries<ServiceOperation<Handle, never, unknown>>(operations));

@@ -20,7 +20,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { validParticipant } from "../names.ts";
 import type { Participant, TransactionName } from "../participant.ts";
 import { Branches, type BranchRequest } from "./branches.ts";
-import { notFound, unauthenticated } from "./errors.ts";
+import { notFound, tooLarge, unauthenticated } from "./errors.ts";
 import { serveRecords } from "./record-routes.ts";
 import { type HttpSecrets, type Signature, Signatures, validSecrets } from "./signature.ts";
 import {
@@ -91,7 +91,7 @@ const HANDLER: Spec<ParticipantHandlerOptions<unknown>> = {
 
 interface DrainMethod {
   /**
-   * Resolves when no unprepared branch is open, or with a warning after `timeoutMs` (default 30 s). The handler keeps
+   * Resolves when no unprepared branch is open, or with a warning after `timeoutMs` (default 20 s). The handler keeps
    * serving, and also accepts new branches, so first stop routing new transactions to this instance.
    * @throws the reason of `signal`, if that is aborted
    */
@@ -107,6 +107,8 @@ export interface ParticipantHandler extends AddedMethods<DrainMethod> {
 
 /** The timeout for a request that does not specify one. */
 const TIMEOUT_MS = 30_000;
+/** Leaves time for the rest of a shutdown within Kubernetes' default grace period of 30 s. */
+const DRAIN_MS = 20_000;
 const DEFAULT_IDLE_MS = 60_000;
 const MAX_BRANCHES = 1_000;
 
@@ -152,6 +154,7 @@ interface VerifiedRequest {
 class Service<Handle> {
   readonly #participant: Participant<Handle>;
   readonly #work: ParticipantHandlerOptions<Handle>["work"];
+  readonly #atomicCalls: boolean;
   readonly #signatures: Signatures;
   readonly #branches: Branches<Handle>;
   readonly #basePath: string;
@@ -176,6 +179,7 @@ class Service<Handle> {
   ) {
     this.#participant = participant;
     this.#work = work;
+    this.#atomicCalls = atomicCalls === true;
     this.#signatures = new Signatures(secret);
     this.#basePath = basePath.replace(/\/+$/, "");
     this.#windowMs = windowMs;
@@ -214,7 +218,7 @@ class Service<Handle> {
   }
 
   async drain(options: CallOptions = {}): Promise<void> {
-    const { timeoutMs = TIMEOUT_MS, signal } = checkOptions("handler.drain", options, is.CALL);
+    const { timeoutMs = DRAIN_MS, signal } = checkOptions("handler.drain", options, is.CALL);
     const open = await this.#branches.drain(timeoutMs, signal);
     if (open === 0) return;
     warn(
@@ -330,9 +334,18 @@ class Service<Handle> {
     }
     const { path } = body;
     if (typeof path !== "string") throw invalidArgument(`path is ${JSON.stringify(path)}: expected a string`);
-    const result = await this.#branches.call(transaction, key, call, async (handle, signal) =>
-      this.#work(handle, { path, body: body["body"] ?? null, transaction, key, signal }),
-    );
+    return await this.#branches.call(transaction, key, call, async (handle, signal) => {
+      const response = this.#responseTo(
+        await this.#work(handle, { path, body: body["body"] ?? null, transaction, key, signal }),
+      );
+      // The coordinator would reject this response, so the call has to fail while it can still be undone.
+      if (this.#atomicCalls && encodeBody(response).length > this.#maxBytes)
+        throw tooLarge("RESPONSE", `the result of ${path}`);
+      return response;
+    });
+  }
+
+  #responseTo(result: unknown): object {
     const stored = storedResult(result ?? null, "participantHandler: the result");
     if (stored.notStored === undefined) return { body: stored.value };
     const { value, notStored } = shorten(stored, Math.min(this.#maxBytes, MAX_BYTES) / 2, stored.notStored);

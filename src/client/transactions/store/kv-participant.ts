@@ -2,8 +2,7 @@
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { Kv } from "../../kv/kv.ts";
-import { callEnded } from "../errors.ts";
-import { InFlightCalls } from "../handle-calls.ts";
+import { InFlightCalls, SavepointCalls } from "../handle-calls.ts";
 import type { Participant } from "../participant.ts";
 import { type StoreParticipant, storeParticipant } from "./store-participant.ts";
 import { checkedLocking, TransactionKv, type TransactionKvOptions } from "./transaction-kv.ts";
@@ -63,10 +62,10 @@ export function kvParticipant<In, Out>(
         rollback,
         async savepoint() {
           const undo = branch.markWrites();
-          const ownCalls = new InFlightCalls(callEnded);
+          const ownCalls = new SavepointCalls();
           return {
             handle: new TransactionKv(Promise.resolve(branch), kv.scope, ownCalls, options),
-            release: () => ownCalls.drain(),
+            release: async () => ownCalls.release(),
             rollback: () => ownCalls.drain().then(undo),
           };
         },
