@@ -251,9 +251,10 @@ test("TypeScript: the examples compile in a strict ES module project", () => {
   const options =
     "--noEmit --allowImportingTsExtensions --strict --module nodenext --target es2023 --lib es2024,esnext.disposable,dom --types node";
   const files = globSync("examples/**/*.ts", { cwd: app.directory });
-  // One example imports `pg`. Only the examples can see these types, so the package's declarations must still do without.
+  // Some examples import `pg` or `zod`. Only the examples can see these types, so the package's declarations must still do without.
   mkdirSync(app.path("examples/node_modules/@types"), { recursive: true });
-  symlinkSync(join(root, "node_modules/@types/pg"), app.path("examples/node_modules/@types/pg"), "junction");
+  for (const name of ["@types/pg", "zod"])
+    symlinkSync(join(root, "node_modules", name), app.path(`examples/node_modules/${name}`), "junction");
   app.run(node, [tsc, ...options.split(" "), ...files]);
 });
 

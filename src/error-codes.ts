@@ -162,8 +162,7 @@ export type BuiltInErrorCode =
   | "PROCESS_DIED"
   | "ENCRYPTION_KEY_MISSING"
   | "DECRYPTION_FAILED"
-  | "NOT_ENCRYPTED"
-  | "REFUSED";
+  | "NOT_ENCRYPTED";
 
 /**
  * The `code` of a `QuorateError`. Editors complete the known codes, and any other string is valid too, because

@@ -98,14 +98,14 @@ export class QuorateError extends Error {
 
 /**
  * Whether `error` is a `QuorateError` with one of these codes. It narrows the type, and a misspelled code does not
- * compile. It does not look at the error's `cause`.
+ * compile. It does not look at the error's `cause`. `REFUSED` is the code of an error that an HTTP service has thrown.
  *
  * @example
  * ```ts
  * if (hasCode(error, "TRANSACTION_ABORTED") && hasCode(error.cause, "CONFLICT", "TIMEOUT")) retryLater();
  * ```
  */
-export function hasCode<Code extends BuiltInErrorCode>(
+export function hasCode<Code extends BuiltInErrorCode | "REFUSED">(
   error: unknown,
   ...codes: readonly [Code, ...Code[]]
 ): error is QuorateError & { readonly code: Code } {

@@ -25,7 +25,7 @@ const out = site ?? join(root, "docs", "api");
 
 /**
  * Types that are deliberately not exported. They appear only in constructors and members that the library uses
- * internally, or in overloads that exist only for stubs.
+ * internally, in overloads that exist only for stubs, or as steps in computing a signature.
  */
 const INTERNAL_TYPES = [
   "Acquirer",
@@ -39,6 +39,8 @@ const INTERNAL_TYPES = [
   "ExactlyOnceWriter",
   "OperationContext",
   "ExtraContexts",
+  "AsJson",
+  "InputArguments",
 ];
 
 const application = await Application.bootstrap({

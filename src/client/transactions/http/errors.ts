@@ -40,10 +40,6 @@ export function branchEnded(transaction: string): QuorateError {
   );
 }
 
-export function refusal(cause: unknown): QuorateError {
-  return new QuorateError("REFUSED", GrpcStatus.aborted, messageOf(cause), { cause });
-}
-
 export function callNotUndone(transaction: string, failure: unknown, problem: unknown): QuorateError {
   return new QuorateError(
     "BRANCH_OVER",

@@ -9,14 +9,14 @@
  * comes from an intermediary, such as a proxy, or rejects a request that the service has not authenticated.
  */
 
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { parseExact } from "../../../shared/arguments/json.ts";
 import { withResult } from "../../../shared/arguments/partial-result.ts";
 import { resultNotStored } from "../../../shared/arguments/result.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import type { TransactionName } from "../participant.ts";
-import { refusal, tooLarge } from "./errors.ts";
+import { tooLarge } from "./errors.ts";
 
 export const HEADERS = {
   timestamp: "quorate-timestamp",
@@ -108,7 +108,11 @@ const STATUS_OF_CODE: Readonly<Record<string, number>> = {
 
 /** Converts an error to the HTTP status and body of its response. */
 export function errorResponse(error: unknown): { readonly status: number; readonly body: ErrorBody } {
-  const { code, message, retryable } = error instanceof QuorateError ? error : refusal(error);
+  if (!(error instanceof QuorateError)) {
+    const message = isError(error) ? error.message : String(error);
+    return { status: 422, body: { code: "REFUSED", message, retryable: false } };
+  }
+  const { code, message, retryable } = error;
   return { status: STATUS_OF_CODE[code] ?? (retryable ? 503 : 422), body: { code, message, retryable } };
 }
 

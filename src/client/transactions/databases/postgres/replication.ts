@@ -32,6 +32,7 @@ export interface Queryable {
 const KEYS = "1903521650, 1937337955";
 /** A session whose commits do not wait needs no lock. */
 const IF_WAITING = "WHERE current_setting('synchronous_commit') NOT IN ('local', 'off')";
+const lockWith = (lockFunction: string): string => `SELECT ${lockFunction}(${KEYS}) ${IF_WAITING}`;
 
 /**
  * A backend that waits for a standby does not notice that its client has left, so retries could use up the server's
@@ -41,16 +42,16 @@ const IF_WAITING = "WHERE current_setting('synchronous_commit') NOT IN ('local',
  * They give up the shared lock at once, so that the next read can take the exclusive one.
  */
 const QUEUE = [
-  `SELECT pg_try_advisory_xact_lock(${KEYS}) ${IF_WAITING}`,
+  lockWith("pg_try_advisory_xact_lock"),
   "SAVEPOINT queue",
-  `SELECT pg_advisory_xact_lock_shared(${KEYS}) ${IF_WAITING}`,
+  lockWith("pg_advisory_xact_lock_shared"),
   "ROLLBACK TO queue",
   "RELEASE queue",
 ];
 const MAY_QUEUE = `has_function_privilege('pg_try_advisory_xact_lock(int, int)', 'EXECUTE')
   AND has_function_privilege('pg_advisory_xact_lock_shared(int, int)', 'EXECUTE')`;
 /** Replaces `QUEUE` for a user who may not call its functions. Reads then proceed one at a time. */
-const LOCK = [`SELECT pg_advisory_xact_lock(${KEYS}) ${IF_WAITING}`];
+const LOCK = [lockWith("pg_advisory_xact_lock")];
 
 /** A commit waits only if it has written WAL. This write needs no table, and logical decoding reports no change. */
 const WRITE = "SELECT lo_unlink(lo_create(0))";
