@@ -24,6 +24,12 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    unpromised: "The test checks text in the release's own checkout, which lacks two warnings of 0.9.",
+    tests: {
+      "b6b928b:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
+    },
+  },
+  {
     corrected:
       "With a history budget or retention, history filled the memory and a nearly empty store refused every write. " +
       "It is now compacted early. The current tests assert that a setting of 0 still turns that off.",
