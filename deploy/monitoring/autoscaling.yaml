@@ -19,7 +19,7 @@ spec:
           command: [node_modules/.bin/quorate]
           args: [worker, handlers.js, --concurrency=10, --metrics-host=0.0.0.0, --metrics-port=9464]
           env:
-            - { name: QUORATE_ENDPOINTS, value: "http://quorate:2379" }
+            - { name: QUORATE_ENDPOINTS, value: "http://quorate-peers:2379" }
           ports:
             - { name: metrics, containerPort: 9464 }
           startupProbe:

@@ -9,22 +9,31 @@ imagePullSecrets: []
 # Prefix of object names, up to 45 characters. Default: RELEASE-quorate, or RELEASE if it contains "quorate".
 fullnameOverride: ""
 
-# 1, 3, 5 or 7. Fixed at installation, like clusterDomain, tls.enabled and storage.
+# The initial number of members: 1, 3, 5 or 7. Fixed at installation, like clusterDomain and tls.enabled.
 replicas: 3
+# The number of pods after adding or removing members as docs/kubernetes.md describes: 1 to 7. Default: replicas.
+members: null
 clusterDomain: cluster.local
 # Use "[::]" on IPv6 clusters.
 listenAddress: 0.0.0.0
 
 # Set to "existing" once all pods are ready, so that a member with a lost volume can never bootstrap again.
-# Changing it restarts no pod.
+# An upgrade that finds a ready member does that by itself. Changing it restarts no pod.
 clusterState: new
+
+# An upgrade is refused if restarting a pod would cost the cluster its quorum. This allows it in one revision, which the error names.
+allowOutageInRevision: 0
 
 # Allow three times the sum of these two, plus 192 MiB in memory and plus 512 MB in storage.
 quotaBackendBytes: 536870912
 historyBudgetBytes: 67108864
+# Whether to pass those two to the members: always, never or auto. Without them, the memory limit bounds the data.
+# auto leaves them out if they do not fit that limit on a first install, or when an upgrade lowers it. helm template always passes them for auto.
+quotaFlags: auto
 resources:
   requests: { cpu: 250m, memory: 2Gi }
   limits: { memory: 2Gi }
+# To change these later, see "Growing the volumes" in docs/kubernetes.md.
 storage:
   size: 8Gi
   # Default: the cluster's default class.

@@ -38,21 +38,30 @@ labels:
 {{ include "quorate.scheme" $root }}://{{ index . 1 }}.{{ include "quorate.name" $root }}-peers.{{ $root.Release.Namespace }}.svc.{{ $root.Values.clusterDomain }}:{{ last . }}
 {{- end }}
 
+{{/* The number of member pods. --reuse-values omits the defaults of values that the installed chart lacks. */}}
+{{- define "quorate.members" -}}
+{{- .Values.members | default .Values.replicas | int -}}
+{{- end }}
+
+{{- define "quorate.quorum" -}}
+{{- div (include "quorate.members" .) 2 | add1 -}}
+{{- end }}
+
 {{- define "quorate.endpoints" -}}
-{{- range $index := until (int .Values.replicas) -}}
+{{- range $index := until (include "quorate.members" . | int) -}}
 {{- $pod := printf "%s-%d" (include "quorate.name" $) $index -}}
 {{ if $index }},{{ end }}{{ include "quorate.url" (list $ $pod 2379) }}
 {{- end }}
 {{- end }}
 
 {{- define "quorate.initialCluster" -}}
-{{- range $index := until (int .Values.replicas) -}}
+{{- range $index := until (include "quorate.members" . | int) -}}
 {{- $pod := printf "%s-%d" (include "quorate.name" $) $index -}}
 {{ if $index }},{{ end }}{{ $pod }}={{ include "quorate.url" (list $ $pod 2380) }}
 {{- end }}
 {{- end }}
 
-{{/* The values that determine the member list, which is stored in the volumes. */}}
+{{/* The values that determine the initial member list, which is stored in the volumes. */}}
 {{- define "quorate.membership" -}}
 replicas={{ .Values.replicas }},tls.enabled={{ .Values.tls.enabled }},clusterDomain={{ .Values.clusterDomain }}
 {{- end }}
@@ -65,4 +74,12 @@ storageClassName: {{ quote . }}
 resources:
   requests:
     storage: {{ quote .size }}
+{{- end }}
+
+{{/* A Kubernetes quantity in bytes, or 0 if it is empty. The API server returns 1.2Gi as 1288490188800m. */}}
+{{- define "quorate.bytes" -}}
+{{- $text := . | default 0 | toString -}}
+{{- $suffix := regexFind "[A-Za-z]*$" $text -}}
+{{- $units := dict "m" 1e-3 "k" 1e3 "M" 1e6 "G" 1e9 "T" 1e12 "P" 1e15 "Ki" 1024 "Mi" 1048576 "Gi" 1073741824 "Ti" 1099511627776 "Pi" 1125899906842624 -}}
+{{- mulf (trimSuffix $suffix $text) (get $units $suffix | default 1) | ceil | int64 -}}
 {{- end }}

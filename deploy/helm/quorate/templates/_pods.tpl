@@ -21,7 +21,7 @@ securityContext:
 {{- end }}
 
 {{- define "quorate.clientEnv" -}}
-- { name: QUORATE_ENDPOINTS, value: {{ include "quorate.endpoints" . | quote }} }
+- { name: QUORATE_ENDPOINTS, valueFrom: { configMapKeyRef: { name: {{ include "quorate.name" . | quote }}, key: endpoints } } }
 - { name: QUORATE_DIAL_TIMEOUT, value: 10s }
 - { name: QUORATE_COMMAND_TIMEOUT, value: 30s }
 {{- if .Values.tls.enabled }}

@@ -26,16 +26,48 @@
 {{- end }}
 
 {{- /* Claims outlive the release. Reinstalling over them with more replicas could bootstrap a second cluster. */}}
-{{- $claims := lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "spec" "volumeClaimTemplates" list }}
-{{- range until 7 }}
-  {{- $claims = append $claims (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" $name .)) }}
-{{- end }}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name }}
+{{- $claimTemplates := dig "spec" "volumeClaimTemplates" list $set }}
 {{- $wanted := include "quorate.membership" . }}
-{{- range $claims }}
+{{- range include "quorate.claims" . | fromJsonArray | concat $claimTemplates }}
   {{- $installed := dig "metadata" "annotations" "quorate/membership" $wanted . }}
   {{- if ne $installed $wanted }}
-    {{- $problems = append $problems (printf "the volumes were created with %s and cannot change to %s: keep those values, or restore a backup into a new release" $installed $wanted) }}
+    {{- $problems = append $problems (printf "the volumes were created with %s and cannot change to %s: keep those values, or restore a backup into a new release. To add or remove members, set members instead of replicas, as docs/kubernetes.md describes" $installed $wanted) }}
   {{- end }}
+{{- end }}
+
+{{- range $claimTemplates }}
+  {{- if ne (include "quorate.bytes" .spec.resources.requests.storage) (include "quorate.bytes" $.Values.storage.size) }}
+    {{- $problems = append $problems (printf "storage.size cannot change from %s to %s while the StatefulSet exists: see \"Growing the volumes\" in docs/kubernetes.md" .spec.resources.requests.storage $.Values.storage.size) }}
+  {{- end }}
+{{- end }}
+
+{{- $members := include "quorate.members" . | int }}
+{{- if and (ne $members (int .Values.replicas)) (eq (include "quorate.clusterState" .) "new") }}
+  {{- $problems = append $problems (printf "members is %d, but replicas is %d and clusterState is new: for a new cluster set only replicas, and for a running one set clusterState=existing" $members (int .Values.replicas)) }}
+{{- end }}
+
+{{- /* A removed member exits, so a ready pod is still a voter. */}}
+{{- $pods := dig "spec" "replicas" 0 $set | int }}
+{{- range untilStep $members $pods 1 }}
+  {{- if include "quorate.isReady" (list $ .) }}
+    {{- $problems = append $problems (printf "%s-%d is still a member, and this upgrade would delete its pod: run quorate member remove first, or set members=%d" $name . $pods) }}
+  {{- end }}
+{{- end }}
+
+{{- /* A rolling update stops the last pod even if another is down. It then waits until that pod is ready. */}}
+{{- $ready := dig "status" "readyReplicas" 0 $set | int }}
+{{- $strategy := dig "spec" "updateStrategy" dict $set }}
+{{- if and
+  (gt $members 1)
+  (eq $ready (include "quorate.quorum" . | int))
+  (ne (int .Values.allowOutageInRevision) .Release.Revision)
+  (ne (dig "type" "" $strategy) "OnDelete")
+  (lt (dig "rollingUpdate" "partition" 0 $strategy | int) $members)
+  (ne (dig "metadata" "annotations" "quorate/pod-template-hash" "" $set) (include "quorate.memberPodHash" .))
+  (include "quorate.isReady" (list . (sub $members 1)))
+}}
+  {{- $problems = append $problems (printf "%d of %d members are ready, so restarting %s-%d would stop the cluster and expire its locks: upgrade when more members are ready. If this upgrade repairs a member, accept the outage with --set allowOutageInRevision=%d, or see docs/kubernetes.md" $ready $members $name (sub $members 1) .Release.Revision) }}
 {{- end }}
 
 {{- with $problems }}

@@ -1,7 +1,9 @@
-# Outside the pod template, so that a change restarts no healthy member while another is being replaced.
+# Outside the pod template, so that a change restarts no healthy member while another is being added or replaced.
 apiVersion: v1
 kind: ConfigMap
 metadata:
   {{- include "quorate.metadata" (list . "") | nindent 2 }}
 data:
-  clusterState: {{ .Values.clusterState }}
+  clusterState: {{ include "quorate.clusterState" . }}
+  initialCluster: {{ include "quorate.initialCluster" . | quote }}
+  endpoints: {{ include "quorate.endpoints" . | quote }}

@@ -1,0 +1,33 @@
+{{/* Reads the release's objects from the API server. Under helm template, every lookup finds nothing. */}}
+
+{{/* The members' PersistentVolumeClaims, as JSON. They outlive the release. */}}
+{{- define "quorate.claims" -}}
+{{- $claims := list -}}
+{{- range until 7 -}}
+  {{- $claims = append $claims (lookup "v1" "PersistentVolumeClaim" $.Release.Namespace (printf "data-%s-%d" (include "quorate.name" $) .)) -}}
+{{- end -}}
+{{- compact $claims | toJson -}}
+{{- end }}
+
+{{/* "true" if a member is ready. Arguments: the root context and the pod's index. */}}
+{{- define "quorate.isReady" -}}
+{{- $root := first . -}}
+{{- $pod := lookup "v1" "Pod" $root.Release.Namespace (printf "%s-%d" (include "quorate.name" $root) (last .)) -}}
+{{- range dig "status" "conditions" list $pod -}}
+  {{- if and (eq .type "Ready") (eq .status "True") (not $pod.metadata.deletionTimestamp) }}true{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{/* Not empty if a member is ready, or was ready on one of today's claims during an earlier upgrade. */}}
+{{- define "quorate.isBootstrapped" -}}
+{{- $name := include "quorate.name" . -}}
+{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 }}true{{ end -}}
+{{- /* The record outlives its claims until the garbage collector has run. */ -}}
+{{- range lookup "v1" "ConfigMap" .Release.Namespace (print $name "-bootstrapped") | dig "metadata" "ownerReferences" list -}}
+  {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace .name | dig "metadata" "uid" "" | eq .uid }}true{{ end -}}
+{{- end -}}
+{{- end }}
+
+{{- define "quorate.clusterState" -}}
+{{- if include "quorate.isBootstrapped" . }}existing{{ else }}{{ .Values.clusterState }}{{ end -}}
+{{- end }}
