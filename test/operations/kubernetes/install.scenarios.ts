@@ -1,0 +1,29 @@
+import assert from "node:assert/strict";
+import { parse } from "yaml";
+import { blocksOf } from "./manual.ts";
+import { RELEASED } from "./namespace.ts";
+import { scenario } from "./scenario.ts";
+
+scenario("the manual installs a cluster that serves both Services", async ({ k8s, startLoad }) => {
+  await k8s.shell(blocksOf("Installing the Helm chart")[0]);
+  await startLoad();
+  await startLoad({ endpoint: `quorate.${k8s.name}.svc.cluster.local:2379`, clients: 2, version: RELEASED });
+  const containers = (await k8s.members()).map(({ status }) => status.containerStatuses[0]);
+  assert.deepEqual(
+    containers.map(({ ready, restartCount }) => ({ ready, restartCount })),
+    Array(3).fill({ ready: true, restartCount: 0 }),
+  );
+});
+
+scenario("a rolling restart with TLS loses no write and no lock", async ({ k8s, startLoad }) => {
+  await k8s.follow("TLS");
+  await k8s.install(parse(blocksOf("TLS", "yaml")[0]));
+  await startLoad({ tls: true });
+  const before = await k8s.members();
+  await k8s.kubectl("rollout", "restart", "statefulset/quorate");
+  await k8s.rolledOut();
+  for (const [index, { metadata }] of (await k8s.members()).entries()) {
+    assert.notEqual(metadata.uid, before[index].metadata.uid, `${metadata.name} was not replaced`);
+  }
+  await k8s.exec("quorate-0", "endpoint", "health");
+});
