@@ -6,7 +6,7 @@ import { parseArgs } from "node:util";
 import { engineNames } from "../src/server/consensus/engine-names.ts";
 import { changedFiles, selectChanged } from "./tests/changed.mjs";
 import { jobsOf } from "./tests/jobs.mjs";
-import { PASSES, ResultLog, readPasses } from "./tests/results.mjs";
+import { DURATIONS, ResultLog, readPasses } from "./tests/results.mjs";
 import { findStages, select, withPackage } from "./tests/stages.mjs";
 import { SUITES, selectSuite } from "./tests/suites.mjs";
 import { TestRun } from "./tests/test-run.mjs";
@@ -71,7 +71,7 @@ function usage(all) {
     ["... -- --resume", "skip the files that passed in the previous run"],
     ["... -- --results FILE", "where to log the results (default: test-results/tests.jsonl)"],
     ["... -- --no-skips", "fail if a file skips a test or runs none"],
-    ["... -- --record", `record the passes and their durations in ${PASSES}`],
+    ["... -- --record", `update the durations in ${DURATIONS}, for a release`],
     ["... -- --list", "list the selected files without running them"],
   ];
   return [

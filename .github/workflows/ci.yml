@@ -55,9 +55,7 @@ jobs:
         if: ${{ !cancelled() }}
         with:
           name: results-${{ matrix.run }}-${{ matrix.part }}
-          path: |
-            test-results
-            test/passes.tsv
+          path: test-results
           overwrite: true
 
   platform:

@@ -4,11 +4,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { engineNames } from "../../src/server/consensus/engine-names.ts";
+import { LATEST } from "../../test/release/releases.ts";
 import { jobsOf, longestFirst } from "../tests/jobs.mjs";
-import { PASSES, ResultLog, readPasses } from "../tests/results.mjs";
+import { DURATIONS, ResultLog, readPasses } from "../tests/results.mjs";
 import { allStages } from "../tests/stages.mjs";
 import { TestRun } from "../tests/test-run.mjs";
-import { mostUrgentFirst } from "./priority.mjs";
+import { changedJobs, mostUrgentFirst } from "./priority.mjs";
 import { runOf, split, unmatched } from "./runs.mjs";
 import { runSections } from "./sections.mjs";
 
@@ -16,11 +17,12 @@ const REST_MINUTES = 30;
 const USAGE = `.ci/run              the gate: static checks, the package, npm test, and every backend on its real server
   --rest             the other tests: first those of changed folders, then those whose last pass is oldest
   --search           mutants, fuzzing and long simulations, in the same order
+  --changed          with --rest or --search: only the folders changed since a file's last pass, or since the release
   --minutes N        the time limit of --rest (default: ${REST_MINUTES}) or of --search (default: none)
   --full             the gate, the rest and the searches, without a time limit
   --resume           skip what passed in the previous run; give the same other options
   --part I/N         run one of N equal parts, for parallel machines
-  --record           record the passes in ${PASSES}, as --rest and --search always do
+  --record           update the durations in ${DURATIONS}, for a release
   --list             print the files without running them`;
 
 const root = join(import.meta.dirname, "..", "..");
@@ -37,9 +39,10 @@ const stages = allStages(root, engineNames, join(application, "node_modules", "q
 const passes = readPasses(root);
 const all = jobsOf(stages, root, passes);
 const hasGate = options.run === "gate" || options.run === "full";
-const order = hasGate ? longestFirst : (list) => mostUrgentFirst(list, passes, root);
+const order = hasGate ? longestFirst : (list) => mostUrgentFirst(list, passes, root, LATEST);
 const selected = all.filter((job) => options.run === "full" || runOf(job) === options.run);
-const jobs = split(selected, options.parts)[options.part - 1];
+const part = split(selected, options.parts)[options.part - 1];
+const jobs = options.changed ? changedJobs(part, passes, root, LATEST) : part;
 for (const entry of hasGate ? unmatched(all) : []) {
   console.error(`.ci/run: the gate lists ${entry}, which does not exist: restore it, or correct scripts/ci/runs.mjs`);
   process.exitCode = 1;
@@ -49,7 +52,7 @@ else if (process.exitCode === undefined) await runAll();
 
 async function runAll() {
   const log = new ResultLog(join(root, "test-results", `${options.run}.jsonl`), options);
-  const run = new TestRun(root, log, { record: options.record || !hasGate });
+  const run = new TestRun(root, log, { record: options.record, remember: options.record || !hasGate });
   run.print(`${options.run}: ${jobs.length} files\n`);
   const secondsLeft = () => 60 * (options.minutes ?? Number.POSITIVE_INFINITY) - elapsedSeconds();
   const deadline = options.minutes && AbortSignal.timeout(Math.max(0, Math.floor(1_000 * secondsLeft())));
@@ -65,13 +68,21 @@ async function runAll() {
   const commits = new Set(Array.from(log.results.values(), ({ commit }) => commit));
   const count = `${jobs.length - left.length} of ${jobs.length} files ran in ${(elapsedSeconds() / 60).toFixed(1)} minutes`;
   run.print(`\n${options.run}: ${count}${commits.size > 0 ? `, on ${[...commits].join(", ")}` : ""}\n`);
-  if (!hasGate) run.print(`commit ${PASSES}, so that the next run continues with the other files\n`);
   await run.finish();
 }
 
 function parseCommandLine() {
   const flag = { type: "boolean", default: false };
-  const flags = { rest: flag, search: flag, full: flag, resume: flag, record: flag, list: flag, help: flag };
+  const flags = {
+    rest: flag,
+    search: flag,
+    full: flag,
+    changed: flag,
+    resume: flag,
+    record: flag,
+    list: flag,
+    help: flag,
+  };
   let values;
   try {
     ({ values } = parseArgs({
@@ -91,6 +102,7 @@ function parseCommandLine() {
     if (!/^[1-9]\d{0,3}$/.test(minutes)) usageError(`--minutes ${minutes}: give a whole number from 1 to 9999`);
     if (!values.rest && !values.search) usageError("only --rest and --search have a time limit: omit --minutes");
   }
+  if (values.changed && !values.rest && !values.search) usageError("--changed needs --rest or --search");
   const [, part, parts] = (/^([1-9]\d?)\/([1-9]\d?)$/.exec(values.part) ?? []).map(Number);
   if (!(part <= parts)) usageError(`--part ${String(values.part)}: give a part and the number of parts, such as 2/3`);
   return { ...values, run, minutes: minutes && Number(minutes), part, parts };

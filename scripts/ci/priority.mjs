@@ -1,4 +1,6 @@
 // Orders the jobs of a run that has a time limit.
+import { spawnSync } from "node:child_process";
+import { hash } from "node:crypto";
 import { posix } from "node:path";
 import { changedFiles } from "../tests/changed.mjs";
 
@@ -66,22 +68,35 @@ export function foldersOf(path) {
 }
 
 /**
- * Returns first the jobs whose folders have changed since their last pass, and then the others. In both parts, the oldest
- * pass comes first. Uncommitted changes count.
+ * Returns the jobs whose folders have changed since their last pass in this checkout, or since the release if they have
+ * none. Uncommitted changes count.
  * @param {readonly import("../tests/jobs.mjs").Job[]} jobs
  * @param {Map<string, import("../tests/results.mjs").Pass>} passes
+ * @param {string} release the commit of the latest release, on which every job passed
  */
-export function mostUrgentFirst(jobs, passes, root) {
-  const commits = new Set(jobs.flatMap(({ id }) => passes.get(id)?.commit ?? []));
-  const changes = new Map(Array.from(commits, (commit) => [commit, changesSince(commit, root)]));
-  const ranked = jobs.map((job) => {
-    const { commit, time = "-" } = passes.get(job.id) ?? {};
+export function changedJobs(jobs, passes, root, release) {
+  const commitOf = ({ id }) => passes.get(id)?.commit ?? release;
+  const changes = new Map(Array.from(new Set(jobs.map(commitOf)), (commit) => [commit, changesSince(commit, root)]));
+  return jobs.filter((job) => {
     const folders = foldersOf(job.path);
-    const hasChanged = changes.get(commit)?.some((path) => folders.some((folder) => path.startsWith(`${folder}/`)));
-    return { job, hasChanged: hasChanged ?? true, passedMs: time === "-" ? 0 : Date.parse(time) };
+    return changes.get(commitOf(job))?.some((path) => folders.some((folder) => path.startsWith(`${folder}/`))) ?? true;
+  });
+}
+
+/**
+ * Returns first the `changedJobs`, and then the others. In both parts, the oldest pass comes first. The current commit
+ * seeds the order of the jobs without a pass, so that fresh clones do not always run the same ones.
+ */
+export function mostUrgentFirst(jobs, passes, root, release) {
+  const changed = new Set(changedJobs(jobs, passes, root, release));
+  const seed = spawnSync("git", ["rev-parse", "HEAD"], { cwd: root, encoding: "utf8" }).stdout;
+  const ranked = jobs.map((job) => {
+    const { time = "-" } = passes.get(job.id) ?? {};
+    const rank = hash("sha256", `${seed} ${job.id}`, "buffer").readUInt32BE();
+    return { job, hasChanged: changed.has(job), passedMs: time === "-" ? 0 : Date.parse(time), rank };
   });
   return ranked
-    .sort((a, b) => b.hasChanged - a.hasChanged || a.passedMs - b.passedMs || a.job.seconds - b.job.seconds)
+    .sort((a, b) => b.hasChanged - a.hasChanged || a.passedMs - b.passedMs || a.rank - b.rank)
     .map(({ job }) => job);
 }
 

@@ -87,6 +87,7 @@ test("a time limit is refused for the gate, and so are two runs at once", () => 
   for (const [args, message] of [
     ["--minutes 5", /only --rest and --search have a time limit/],
     ["--rest --minutes soon", /--minutes soon: give a whole number/],
+    ["--changed", /--changed needs --rest or --search/],
     ["--rest --full", /--rest and --full are different runs/],
   ]) {
     const command = [join(import.meta.dirname, "main.mjs"), "--list", ...args.split(" ")];

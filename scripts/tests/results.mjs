@@ -1,15 +1,19 @@
-// The results of this checkout's runs, which let a run resume, and the committed record of passes, which orders runs.
+// The results of this checkout's runs, which let a run resume, and the durations and passes that order runs.
 import { appendFileSync, existsSync, mkdirSync, readFileSync, renameSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
-export const PASSES = "test/passes.tsv";
-const HEADER = "last pass\tcommit\tseconds\tCPU seconds\tjob";
-const ROW = /^(-|\d{4}-[\dT:-]+Z)\t(\w+)\t(\d+(?:\.\d+)?)\t(\d+(?:\.\d+)?)\t(.+)$/;
+/** The rounded durations of all jobs, which are committed at a release. */
+export const DURATIONS = "test/passes.tsv";
+/** The last pass of each job in this checkout. Git ignores it. */
+export const PASSES = "test-results/passes.tsv";
+const NUMBER = /^\d+(?:\.\d+)?$/;
+const DURATION_COLUMNS = { seconds: NUMBER, "CPU seconds": NUMBER, job: /./ };
+const PASS_COLUMNS = { "last pass": /^(?:-|\d{4}-[\dT:-]+Z)$/, commit: /^\w+$/, ...DURATION_COLUMNS };
 
 /**
  * @typedef {object} Pass
- * @property {string} time in UTC, or "-" if only the durations are known
- * @property {string} commit later changes have not been tested by this job
+ * @property {string} [time] in UTC, or "-" if the job has failed since. Absent if it has not passed in this checkout.
+ * @property {string} [commit] later changes have not been tested by this job
  * @property {number} seconds elapsed time
  * @property {number} cpuSeconds CPU time, including child processes
  */
@@ -52,39 +56,81 @@ export class ResultLog {
   }
 }
 
-/** @returns {Map<string, Pass>} by job ID */
+/** @returns {Map<string, Pass>} by job ID: its last pass in this checkout, or else its committed durations */
 export function readPasses(root) {
-  const rows = readFileSync(join(root, PASSES), "utf8").trim().split(/\r?\n/).slice(1);
-  return new Map(
-    rows.map((row, index) => {
-      const [, time, commit, seconds, cpuSeconds, id] = ROW.exec(row) ?? [];
-      if (id === undefined) {
-        const format = "a time, a commit, seconds, CPU seconds and a job, separated by tabs";
-        throw new Error(`${PASSES}:${index + 2} is ${JSON.stringify(row)}: write ${format}, or delete the line`);
-      }
-      return [id, { time, commit, seconds: Number(seconds), cpuSeconds: Number(cpuSeconds) }];
-    }),
-  );
+  return new Map([...readDurations(root), ...readLocalPasses(root)]);
 }
 
 /**
  * Records the jobs that passed, unless they skipped every test. A job that failed loses the time of its last pass, so
- * that it runs early. Drops the test files that no longer exist.
- * @param {Iterable<Result>} results
+ * that it runs early.
+ * @param {readonly Result[]} results
  */
 export function recordPasses(root, results) {
-  const passes = readPasses(root);
+  const passes = readLocalPasses(root);
   for (const { id, passed, ran, ...pass } of results) {
     if (passed && ran !== 0) passes.set(id, pass);
     else if (!passed && passes.has(id)) passes.get(id).time = "-";
   }
+  writeTable(root, PASSES, PASS_COLUMNS, passes, ({ time, commit, seconds, cpuSeconds }) => [
+    time,
+    commit.replace("-dirty", ""),
+    seconds.toFixed(1),
+    cpuSeconds.toFixed(1),
+  ]);
+}
+
+/**
+ * Updates the committed durations of the jobs that passed, unless they skipped every test.
+ * @param {readonly Result[]} results
+ */
+export function recordDurations(root, results) {
+  const durations = readDurations(root);
+  for (const result of results) if (result.passed && result.ran !== 0) durations.set(result.id, result);
+  const rounded = (seconds) => Number(seconds.toFixed(seconds < 1 ? 1 : 0));
+  writeTable(root, DURATIONS, DURATION_COLUMNS, durations, (it) => [rounded(it.seconds), rounded(it.cpuSeconds)]);
+}
+
+function readDurations(root) {
+  return readTable(root, DURATIONS, DURATION_COLUMNS, ([seconds, cpuSeconds]) => ({
+    seconds: Number(seconds),
+    cpuSeconds: Number(cpuSeconds),
+  }));
+}
+
+function readLocalPasses(root) {
+  if (!existsSync(join(root, PASSES))) return new Map();
+  return readTable(root, PASSES, PASS_COLUMNS, ([time, commit, seconds, cpuSeconds]) => ({
+    time,
+    commit,
+    seconds: Number(seconds),
+    cpuSeconds: Number(cpuSeconds),
+  }));
+}
+
+function readTable(root, path, columns, parse) {
+  const rows = readFileSync(join(root, path), "utf8").trim().split(/\r?\n/).slice(1);
+  const patterns = Object.values(columns);
+  return new Map(
+    rows.map((row, index) => {
+      const cells = row.split("\t");
+      if (cells.length !== patterns.length || !patterns.every((pattern, at) => pattern.test(cells[at]))) {
+        const format = `${Object.keys(columns).join(", ")}, separated by tabs`;
+        throw new Error(`${path}:${index + 2} is ${JSON.stringify(row)}: write ${format}, or delete the line`);
+      }
+      return [cells.at(-1), parse(cells)];
+    }),
+  );
+}
+
+/** Writes one row for each job whose test file still exists. */
+function writeTable(root, path, columns, jobs, cellsOf) {
   const exists = (id) => !id.includes("/") || existsSync(join(root, id.slice(id.indexOf(": ") + 2)));
-  const rowOf = (id) => {
-    const { time, commit, seconds, cpuSeconds } = passes.get(id);
-    return [time, commit.replace("-dirty", ""), seconds.toFixed(1), cpuSeconds.toFixed(1), id].join("\t");
-  };
-  const path = join(root, PASSES);
+  const ids = [...jobs.keys()].filter(exists).sort();
+  const rows = [Object.keys(columns), ...ids.map((id) => [...cellsOf(jobs.get(id)), id])];
+  const file = join(root, path);
+  mkdirSync(dirname(file), { recursive: true });
   // Tests of the runner read the file while a run records.
-  writeFileSync(`${path}.partial`, `${[HEADER, ...[...passes.keys()].filter(exists).sort().map(rowOf)].join("\n")}\n`);
-  renameSync(`${path}.partial`, path);
+  writeFileSync(`${file}.partial`, rows.map((cells) => `${cells.join("\t")}\n`).join(""));
+  renameSync(`${file}.partial`, file);
 }

@@ -4,7 +4,7 @@ import { appendFileSync, existsSync, mkdirSync, mkdtempSync, readFileSync, rmSyn
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { PASSES, ResultLog, readPasses, recordPasses } from "./results.mjs";
+import { DURATIONS, ResultLog, readPasses, recordDurations, recordPasses } from "./results.mjs";
 
 function directory(t) {
   const root = mkdtempSync(join(tmpdir(), "quorate-results-"));
@@ -34,30 +34,57 @@ test("a new run starts with an empty log, and keeps the previous one", (t) => {
   assert.equal(new ResultLog(`${path}.previous`, { resume: true }).hasPassed("a"), true);
 });
 
-test("recording stores passes, keeps the durations of other jobs, and drops deleted files", (t) => {
+const OLD = { time: "2020-01-01T00:00:00Z", commit: "abc", seconds: 5, cpuSeconds: 6 };
+const NOW = { time: "2020-01-02T00:00:00Z", commit: "def-dirty", seconds: 3.44, cpuSeconds: 0.26 };
+const RESULTS = [
+  { ...NOW, id: "x: test/a", passed: true, ran: 1 },
+  { ...NOW, id: "x: test/b", passed: false, ran: 1 },
+  { ...NOW, id: "x: test/c", passed: true, ran: 0 },
+];
+
+function withDurations(t) {
   const root = directory(t);
   for (const name of ["a", "b", "c"]) writeFileSync(join(root, "test", name), "");
-  const old = { time: "2020-01-01T00:00:00Z", commit: "abc", seconds: 1, cpuSeconds: 2 };
   const ids = ["x: test/a", "x: test/b", "x: test/c", "x: test/gone", "section: lint"];
-  writeFileSync(join(root, PASSES), `header\r\n${ids.map((id) => `${old.time}\tabc\t1\t2\t${id}\r\n`).join("")}`);
-  const now = { time: "2020-01-02T00:00:00Z", commit: "def-dirty", seconds: 3.04, cpuSeconds: 4 };
-  recordPasses(root, [
-    { ...now, id: "x: test/a", passed: true, ran: 1 },
-    { ...now, id: "x: test/b", passed: false, ran: 1 },
-    { ...now, id: "x: test/c", passed: true, ran: 0 },
-  ]);
+  writeFileSync(join(root, DURATIONS), `header\r\n${ids.map((id) => `1\t2\t${id}\r\n`).join("")}`);
+  return { root, committed: () => readFileSync(join(root, DURATIONS), "utf8") };
+}
+
+test("passes take precedence over the committed durations, and do not change them", (t) => {
+  const { root, committed } = withDurations(t);
+  const before = committed();
+  recordPasses(
+    root,
+    RESULTS.map(({ id }) => ({ ...OLD, id, passed: true })),
+  );
+  recordPasses(root, RESULTS);
   assert.deepEqual(Object.fromEntries(readPasses(root)), {
-    "section: lint": old,
-    "x: test/a": { time: now.time, commit: "def", seconds: 3, cpuSeconds: 4 },
-    "x: test/b": { ...old, time: "-" },
-    "x: test/c": old,
+    "section: lint": { seconds: 1, cpuSeconds: 2 },
+    "x: test/a": { time: NOW.time, commit: "def", seconds: 3.4, cpuSeconds: 0.3 },
+    "x: test/b": { ...OLD, time: "-" },
+    "x: test/c": OLD,
+    "x: test/gone": { seconds: 1, cpuSeconds: 2 },
   });
+  assert.equal(committed(), before);
+});
+
+test("the committed durations are rounded, and have no dates and no deleted files", (t) => {
+  const { root, committed } = withDurations(t);
+  recordDurations(root, RESULTS);
+  assert.deepEqual(committed().split("\n"), [
+    "seconds\tCPU seconds\tjob",
+    "1\t2\tsection: lint",
+    "3\t0.3\tx: test/a",
+    "1\t2\tx: test/b",
+    "1\t2\tx: test/c",
+    "",
+  ]);
 });
 
 test("a malformed record is reported with its line", (t) => {
   const root = directory(t);
-  writeFileSync(join(root, PASSES), "header\n-\tabc\t1\t2\ta\n<<<<<<< HEAD\n");
-  assert.throws(() => readPasses(root), /passes\.tsv:3 is "<<<<<<< HEAD": write a time/);
+  writeFileSync(join(root, DURATIONS), "header\n1\t2\ta\n<<<<<<< HEAD\n");
+  assert.throws(() => readPasses(root), /passes\.tsv:3 is "<<<<<<< HEAD": write seconds/);
 });
 
 test("--resume runs only the files that have not passed", (t) => {

@@ -10,7 +10,7 @@ import { entryOf, longestFirst, runJob } from "./jobs.mjs";
 import { isFailure, outcomesOf } from "./outcomes.mjs";
 import { runInParallel } from "./parallel.mjs";
 import { RunProcesses } from "./processes.mjs";
-import { recordPasses } from "./results.mjs";
+import { recordDurations, recordPasses } from "./results.mjs";
 import { shareProcesses } from "./sharing.mjs";
 import { skipReason } from "./unix-only.mjs";
 
@@ -22,7 +22,8 @@ export class TestRun {
   #root;
   #log;
   #commit;
-  #records;
+  #recordsDurations;
+  #recordsPasses;
   #abort = new AbortController();
   #processes = new RunProcesses();
   #started = performance.now();
@@ -35,10 +36,13 @@ export class TestRun {
 
   /**
    * @param {import("./results.mjs").ResultLog} log
-   * @param {{ record?: boolean }} [options] with `record`, each result updates the committed record of passes
+   * @param {object} [options]
+   * @param {boolean} [options.record] each result updates the committed durations
+   * @param {boolean} [options.remember] each result updates this checkout's passes. Default: as `record`
    */
-  constructor(root, log, { record = false } = {}) {
-    this.#records = record;
+  constructor(root, log, { record = false, remember = record } = {}) {
+    this.#recordsDurations = record;
+    this.#recordsPasses = remember;
     this.#root = root;
     this.#log = log;
     const described = spawnSync("git", ["describe", "--always", "--dirty", "--exclude=*"], {
@@ -135,7 +139,8 @@ export class TestRun {
     // A job that was interrupted has no result.
     if (this.signal.aborted) return false;
     for (const result of results) this.#log.add(result);
-    if (this.#records) recordPasses(this.#root, results);
+    if (this.#recordsPasses) recordPasses(this.#root, results);
+    if (this.#recordsDurations) recordDurations(this.#root, results);
     return results.every(({ passed }) => passed);
   }
 
