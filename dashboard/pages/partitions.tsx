@@ -54,6 +54,13 @@ function SetList({ prefix }: { prefix: string | undefined }): ReactNode {
                   numeric: true,
                   cell: ({ unowned }) => <Badge tone={unowned > 0 ? "bad" : "neutral"}>{formatCount(unowned)}</Badge>,
                 },
+                {
+                  header: "Failing",
+                  numeric: true,
+                  cell: ({ failing = 0 }) => (
+                    <Badge tone={failing > 0 ? "bad" : "neutral"}>{formatCount(failing)}</Badge>
+                  ),
+                },
               ]}
             />
             <Pager pager={pager} next={next} />
@@ -70,7 +77,7 @@ function Owners({ name }: { name: string }): ReactNode {
   return (
     <Page title={name} crumbs={[{ label: "Partitions", href: href("partitions") }]}>
       <Loaded live={{ data: data?.partitions, error }}>
-        {({ count, unowned, members, page }) => (
+        {({ count, unowned, failing = 0, members, page }) => (
           <>
             <Stats>
               <Stat label="Partitions" value={formatCount(count)} />
@@ -80,6 +87,7 @@ function Owners({ name }: { name: string }): ReactNode {
                 hint={members === 0 ? "start one that calls own()" : undefined}
               />
               <Stat label="Unowned" value={formatCount(unowned)} tone={unowned > 0 ? "bad" : undefined} />
+              <Stat label="Failing" value={formatCount(failing)} tone={failing > 0 ? "bad" : undefined} />
             </Stats>
             <Card title="Owners">
               <Table
@@ -91,7 +99,16 @@ function Owners({ name }: { name: string }): ReactNode {
                   {
                     header: "Owner",
                     wide: true,
-                    cell: ({ owner }) => owner?.value ?? <Badge tone="bad">Unowned</Badge>,
+                    cell: ({ owner, failure }) => (
+                      <>
+                        {owner?.value ?? <Badge tone="bad">Unowned</Badge>}
+                        {failure && (
+                          <div>
+                            <Badge tone="bad">Failing</Badge> {failure.error || "The process's log has the error."}
+                          </div>
+                        )}
+                      </>
+                    ),
                   },
                   { header: "Lease", cell: ({ owner }) => <code className="muted">{owner?.lease ?? "–"}</code> },
                   { header: "Fencing token", numeric: true, cell: ({ owner }) => owner?.fence ?? "–" },

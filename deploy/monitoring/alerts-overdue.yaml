@@ -1,4 +1,4 @@
-# Prometheus alert rules for tasks and schedules that are overdue. Load them beside alerts.yaml, and adjust the thresholds.
+# Prometheus alert rules for tasks and schedules that are overdue, and for failing partitions. Load them beside alerts.yaml, and adjust the thresholds.
 groups:
   - name: quorate-overdue
     rules:
@@ -54,6 +54,12 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the attempts of the step {{ $labels.quorate_step_name }} in {{ $labels.quorate_task_type }} fail. The dashboard shows the latest error."
+      - alert: QuoratePartitionsFailing
+        expr: max by (namespace, quorate_partitions_name) (quorate_partitions_failing) > 0
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The handlers of {{ $value }} partitions of {{ $labels.quorate_partitions_name }} keep failing. The dashboard shows their process and error."
       - alert: QuorateScheduleOverdue
         expr: max by (namespace, quorate_schedule_name) (quorate_schedule_overdue_seconds) > 60
         for: 2m

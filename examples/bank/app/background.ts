@@ -25,7 +25,7 @@ export function writeStatements(
         await sleep(30_000, undefined, { signal });
       }
     },
-    { value: name, signal: stop },
+    { value: name, instanceId: name, signal: stop },
   );
 }
 

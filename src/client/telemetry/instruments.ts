@@ -51,6 +51,11 @@ export const OBSERVED = {
   "quorate.schedule.overdue": { type: "gauge", unit: "s", description: "Wait of a due run for a scheduler" },
   "quorate.schedule.last_missed.age": { type: "gauge", unit: "s", description: "Time since a run was dropped" },
   "quorate.schedule.unreadable": { type: "gauge", unit: "", description: "1 if not all schedules could be read" },
+  "quorate.partitions.failing": {
+    type: "gauge",
+    unit: "{partition}",
+    description: "Partitions whose handler keeps failing",
+  },
   "quorate.partitions.unowned": { type: "gauge", unit: "{partition}", description: "Partitions without an owner" },
   "quorate.partitions.unreadable": { type: "gauge", unit: "", description: "1 if not all partitions could be read" },
   "quorate.task.paused": { type: "gauge", unit: "", description: "1 if the task type is paused" },

@@ -60,7 +60,7 @@ export function observeDepth(client: Client, destination: Destination, queue: Co
   observeClient(client);
 }
 
-/** Reports the unowned partitions of `name` until `client` closes. Idempotent. */
+/** Reports the unowned and failing partitions of `name` until `client` closes. Idempotent. */
 export function observePartitions(client: Client, name: string): void {
   rememberPartitionsName(client, name);
   observeClient(client);

@@ -1,11 +1,15 @@
-/** Reports partitions without an owner. They are read from the store, so no owner needs to run. */
+/** Reports partitions that have no owner or are failing. They are read from the store, so no owner needs to run. */
 import type { CallOptions } from "../connection/store.ts";
 import { messageOf } from "../context/error-message.ts";
 import { MAX_NAMES, type Sample } from "./instruments.ts";
 import { type Client, COLLECTION } from "./queue-depth.ts";
 
 interface Survey {
-  readonly sets: readonly { readonly name: string; readonly unowned: number }[];
+  readonly sets: readonly {
+    readonly name: string;
+    readonly unowned: number;
+    readonly failures: { readonly size: number };
+  }[];
   readonly isTruncated: boolean;
 }
 
@@ -25,7 +29,7 @@ export function rememberPartitionsName(client: Client, name: string): void {
 }
 
 export async function readPartitions(clients: readonly Client[], warn: (message: string) => void): Promise<Sample[]> {
-  const highest = new Map<string, number>();
+  const highest = new Map<string, { readonly failing: number; readonly unowned: number }>();
   let unreadable = 0;
   const omit = (reason: string): void => {
     unreadable = 1;
@@ -36,7 +40,13 @@ export async function readPartitions(clients: readonly Client[], warn: (message:
     if (source === undefined) return;
     try {
       const { sets, isTruncated } = await source.read(COLLECTION, source.used);
-      for (const { name, unowned } of sets) highest.set(name, Math.max(unowned, highest.get(name) ?? 0));
+      for (const { name, unowned, failures } of sets) {
+        const other = highest.get(name) ?? { failing: 0, unowned: 0 };
+        highest.set(name, {
+          failing: Math.max(failures.size, other.failing),
+          unowned: Math.max(unowned, other.unowned),
+        });
+      }
       if (isTruncated)
         omit(`"partitions/" has over ${MAX_NAMES} names, or too many other keys; delete those that are unused`);
     } catch (error) {
@@ -44,8 +54,9 @@ export async function readPartitions(clients: readonly Client[], warn: (message:
     }
   });
   await Promise.all(reads);
-  const samples = [...highest].map(
-    ([name, unowned]): Sample => ["quorate.partitions.unowned", { "quorate.partitions.name": name }, unowned],
-  );
+  const samples = [...highest].flatMap(([name, { failing, unowned }]): Sample[] => [
+    ["quorate.partitions.failing", { "quorate.partitions.name": name }, failing],
+    ["quorate.partitions.unowned", { "quorate.partitions.name": name }, unowned],
+  ]);
   return [...samples, ["quorate.partitions.unreadable", {}, unreadable]];
 }

@@ -142,14 +142,16 @@ async function checkPartitions({ q, call }: Context): Promise<Result> {
   // Throws if the user may not list the sets. The survey would report none.
   await readNamed(q.store, { first: getPrefixOp("partitions/", { limit: 1, keysOnly: true, maxCount: 0 }) }, call);
   const { sets, isTruncated } = await surveyOwnership(q.store, call);
-  const findings = sets
-    .filter(({ unowned }) => unowned > 0)
-    .map(({ name, count, unowned }) => ({
-      subject: `Partition set ${name}`,
-      problem: `has no owner for ${unowned} of ${count} partitions`,
-      params: { name },
-      graceMs: GRACE_MS,
-    }));
+  const findings = sets.flatMap(({ name, count, unowned, failures }): Finding[] => {
+    const problems = [
+      ...(unowned > 0 ? [`has no owner for ${unowned} of ${count} partitions`] : []),
+      ...(failures.size > 0 ? [`has a failing handler for ${failures.size} of ${count} partitions`] : []),
+    ];
+    if (problems.length === 0) return [];
+    return [
+      { subject: `Partition set ${name}`, problem: problems.join(", and "), params: { name }, graceMs: GRACE_MS },
+    ];
+  });
   return { findings, unknown: isTruncated ? `only the first ${sets.length} sets were read` : null };
 }
 

@@ -11,10 +11,14 @@ import { type Listing, namedObjects, type Paged } from "./key-tree.ts";
 interface PartitionRow {
   readonly partition: number;
   readonly owner: { readonly value: string; readonly fence: string; readonly lease: string } | null;
+  /** Set if the owner's handler keeps failing. The error is "" if it was not stored. */
+  readonly failure?: { readonly error: string };
 }
 
-export interface PartitionsView extends Ownership {
-  /** A page of the partitions, unowned ones first. Absent in a list. */
+export interface PartitionsView extends Omit<Ownership, "failures"> {
+  /** The number of partitions whose handler keeps failing. Absent if there are none. */
+  readonly failing?: number;
+  /** A page of the partitions: first the unowned ones, then the failing ones. Absent in a list. */
   readonly page?: { readonly rows: readonly PartitionRow[]; readonly next: number | null };
 }
 
@@ -25,7 +29,11 @@ export async function partitionSets(listing: Listing, context: Context): Promise
   const { rows, next } = await namedObjects(context, "partitions", listing, (name) =>
     readOwnership(q.store, name, call),
   );
-  return { rows: rows.filter((row) => row !== null), next };
+  return { rows: rows.filter((row) => row !== null).map(summaryOf), next };
+}
+
+function summaryOf({ failures, ...counts }: Ownership): PartitionsView {
+  return failures.size === 0 ? counts : { ...counts, failing: failures.size };
 }
 
 export async function partitionOwners(name: string, offset: number, { q, call }: Context): Promise<PartitionsView> {
@@ -36,16 +44,23 @@ export async function partitionOwners(name: string, offset: number, { q, call }:
   const keyOf = (partition: number): string => `${owners}${partition}`;
   const request = rangeRequest(owners, { rangeEnd: prefixEnd(owners), keysOnly: true, limit: set.count, maxCount: 0 });
   const owned = new Set((await q.store.range(request, call)).kvs.map(({ key }) => key));
+  const rankOf = (partition: number): number => {
+    if (!owned.has(keyOf(partition))) return 0;
+    return set.failures.has(partition) ? 1 : 2;
+  };
   const end = offset + PAGE_SIZE;
   const shown = Array.from({ length: set.count }, (_, partition) => partition)
-    .sort((a, b) => Number(owned.has(keyOf(a))) - Number(owned.has(keyOf(b))))
+    .sort((a, b) => rankOf(a) - rankOf(b))
     .slice(offset, end);
   const locks = await readKeys(q.store, shown.map(keyOf), call);
   const rows = shown.map((partition): PartitionRow => {
     const lock = locks.get(keyOf(partition));
     if (lock === undefined) return { partition, owner: null };
-    const { value } = decodeOwner(textOf(lock.value));
-    return { partition, owner: { value, fence: String(lock.createRevision), lease: lock.lease.toString(16) } };
+    const { member, value } = decodeOwner(textOf(lock.value));
+    const owner = { value, fence: String(lock.createRevision), lease: lock.lease.toString(16) };
+    const failure = set.failures.get(partition);
+    // Just after a handover, the failure is still the previous owner's.
+    return failure?.member === member ? { partition, owner, failure: { error: failure.error } } : { partition, owner };
   });
-  return { ...set, page: { rows, next: end < set.count ? end : null } };
+  return { ...summaryOf(set), page: { rows, next: end < set.count ? end : null } };
 }

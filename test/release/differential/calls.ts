@@ -40,6 +40,18 @@ export const noop = async (): Promise<void> => undefined;
 export const fail = (): Promise<never> => Promise.reject(new Error("failed"));
 export const codeOf = (error: Library.QuorateError): string => error.code;
 
+/** Returns the first partition that `own()` serves. */
+export async function firstPartition({ q }: Context, options: object): Promise<number | undefined> {
+  const stop = new AbortController();
+  let first: number | undefined;
+  const handler = ({ partition }: Library.OwnedPartition): void => {
+    first = partition;
+    stop.abort();
+  };
+  await q.partitions("p", { count: 1 }).own(handler, { ...options, signal: stop.signal });
+  return first;
+}
+
 export function sleep({ q }: Context, ms: number): Promise<void> {
   return new Promise((resolve) => q.store.clock.after(ms, resolve));
 }

@@ -5,6 +5,7 @@ import {
   FAST,
   fail,
   few,
+  firstPartition,
   keysOf,
   NODES,
   noop,
@@ -87,6 +88,8 @@ const usableTtl = short.map((edges) =>
 );
 
 const COORDINATION: readonly Probe[] = [
+  [oneOf("pod-1", "é/1", 7), (c, instanceId) => firstPartition(c, { instanceId })],
+  [oneOf(1, "1"), (c, minMembers) => firstPartition(c, { minMembers })],
   [short, (c, timeoutMs) => whileHeld(c, { timeoutMs } as never)],
   [sharedOptions, ({ q }, options) => q.lock("l", options).run(async () => 1, options)],
   [noOptions, ({ q }, options) => q.lock("l", options).run(async () => 1)],

@@ -5,6 +5,8 @@ import { reasonOf } from "../../context/error-message.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { isKnownAbort } from "../leader-errors.ts";
 import type { Lock } from "../mutex.ts";
+import type { FailureReport } from "./failure-report.ts";
+import { FailureStreak } from "./failure-streak.ts";
 import type { Warn } from "./warnings.ts";
 
 /** A partition that this process owns, as the handler of `Partitions.own` receives it. */
@@ -36,11 +38,14 @@ export async function runHandler(
   partition: number,
   hold: Lock,
   ctx: OperationContext,
+  report: FailureReport,
 ): Promise<void> {
   const { clock } = hold.session.store;
   const { handOverMs, warn } = settings;
-  const running = runWithRestarts(settings, partition, hold, ctx);
+  const streak = new FailureStreak(clock, report, partition);
+  const running = runWithRestarts(settings, partition, hold, ctx, streak);
   await endOf(ctx);
+  streak.end();
   using handover = new OperationContext(clock, { timeoutMs: handOverMs });
   await handover
     .raceKeepingAlive(running)
@@ -58,20 +63,24 @@ async function runWithRestarts(
   partition: number,
   hold: Lock,
   ctx: OperationContext,
+  streak: FailureStreak,
 ): Promise<void> {
   const { clock, random } = hold.session.store;
   const backoff = new Backoff(random, INITIAL_BACKOFF_MS, MAX_BACKOFF_MS);
   while (!ctx.isDone && hold.held) {
     using run = new OperationContext(clock, {}, ctx);
     const startedAt = clock.now();
+    streak.noteStart();
     try {
       await handler({ partition, hold, signal: run.signal });
+      streak.end();
       await endOf(run);
     } catch (error) {
       if (run.isDone && isKnownAbort(error, run.signal)) return;
       const event = run.isDone ? "failed while it stopped, and may not have saved" : "failed, and will start again";
       const message = `the handler of ${hold.what} ${event}: ${reasonOf(error)}`;
       warn(run.isDone ? "unsaved" : "failed", message, { err: error });
+      if (!run.isDone) streak.noteFailure(reasonOf(error), clock.now() - startedAt);
       // Stops what the failed run has started, so that it does not continue beside the next run.
       run.cancel(new QuorateError("ABORTED", GrpcStatus.cancelled, message, { cause: error }));
       if (clock.now() - startedAt > MAX_BACKOFF_MS) backoff.reset();

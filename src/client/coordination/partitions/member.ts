@@ -7,7 +7,7 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
-import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { listAndWatch, type RangeState } from "../../kv/list-and-watch.ts";
@@ -19,15 +19,19 @@ import { evicted } from "../errors.ts";
 import { Hold } from "../hold.ts";
 import { dispose, stateOf } from "../hold-state.ts";
 import { Lock } from "../mutex.ts";
+import { FailureReport } from "./failure-report.ts";
 import { type HandlerSettings, runHandler } from "./handler.ts";
-import { decodeOwner, encodeOwner, type PartitionsLayout } from "./layout.ts";
+import type { Joiner, JoinSettings } from "./join.ts";
+import { decodeOwner, encodeOwner, instancePrefix } from "./layout.ts";
+import type { StartCondition } from "./start-condition.ts";
 
-export interface MemberSettings extends HandlerSettings {
-  readonly name: string;
-  readonly layout: PartitionsLayout;
+export interface MemberSettings extends HandlerSettings, JoinSettings {
   readonly count: number;
   readonly value: string;
   readonly mismatch: (storedCount: string) => QuorateError;
+  /** These two outlast a session: the members of one `own()` share them. */
+  readonly joiner: Joiner;
+  readonly start: StartCondition;
 }
 
 /** A partition that the member claims, owns or releases. */
@@ -45,6 +49,7 @@ export class PartitionsMember {
   readonly #session: Session;
   readonly #ctx: OperationContext;
   readonly #id: string;
+  readonly #failures: FailureReport;
   readonly #tenures = new Map<number, Tenure>();
   readonly #running = new Set<Promise<void>>();
   /** The watched keys, as of `#revision`. */
@@ -61,46 +66,63 @@ export class PartitionsMember {
     this.#settings = settings;
     this.#session = session;
     this.#ctx = ctx;
-    this.#id = `${session.id.toString(16)}.${session.nextNumber()}`;
+    const { instanceId, layout, name } = settings;
+    const prefix = instanceId === undefined ? "" : instancePrefix(instanceId);
+    this.#id = `${prefix}${session.id.toString(16)}.${session.nextNumber()}`;
+    this.#failures = new FailureReport(session, layout.failing + this.#id, name);
     this.#owners = Array.from({ length: settings.count }, () => undefined);
   }
 
   /** Joins, and serves until the context ends. Then releases everything, and rejects with the reason. */
   async run(): Promise<never> {
-    const { layout, name } = this.#settings;
+    const { layout, name, joiner, start } = this.#settings;
     const [session, ctx, key] = [this.#session, this.#ctx, layout.members + this.#id];
     const what = `a member of partitions ${JSON.stringify(name)}`;
-    const revision = await this.#create(key, "");
+    const revision = await joiner.join(this.#id, session, ctx);
     if (revision === null) throw evicted(what);
     const membership = new Hold(what, { session, key, revision });
+    void start.warnWhileUnmet(session.store.clock, ctx);
     try {
       for await (const state of listAndWatch(session.store, prefixRange(layout.prefix), { signal: ctx.signal })) {
         // After a pause, the watch can show the expired keys before the session's timer fires.
         session.assertHeld();
         this.#apply(state);
         if (!this.#members.has(this.#id)) throw evicted(what);
-        this.#schedule();
+        if (start.isMet) this.#schedule();
       }
       ctx.cancel(clientClosed());
     } catch (error) {
       ctx.cancel(error as QuorateError);
     }
-    await Promise.all([dispose(membership), ...this.#running]);
+    await Promise.all([dispose(membership), this.#failures.close(), ...this.#running]);
     throw ctx.reason;
   }
 
   #apply({ events, revision }: RangeState): void {
-    const { layout, count, mismatch } = this.#settings;
+    const { layout, count, mismatch, start } = this.#settings;
     this.#revision = revision;
     for (const { type, kv } of events) {
       if (kv.key === layout.count && type === "put" && kv.value !== `${count}`) throw mismatch(kv.value);
+      if (type === "put") this.#deleteIfAbandoned(kv);
       if (kv.key.startsWith(layout.members)) {
         this.#members[type === "put" ? "add" : "delete"](kv.key.slice(layout.members.length));
       } else if (kv.key.startsWith(layout.owners)) {
         const partition = Number(kv.key.slice(layout.owners.length));
         if (partition < count) this.#owners[partition] = type === "put" ? decodeOwner(kv.value).member : undefined;
+        if (type === "put") start.noteOwner();
       }
     }
+    start.noteMembers(this.#members.size);
+  }
+
+  /**
+   * A store that returns from an outage renews all leases, so the keys of a lost session would last another TTL. The
+   * handlers of a former member have settled or used up `handOverMs`, because its `run` has ended.
+   */
+  #deleteIfAbandoned({ key, value, createRevision }: KeyValue): void {
+    const { layout, joiner } = this.#settings;
+    const member = key.startsWith(layout.owners) ? decodeOwner(value).member : key.slice(key.lastIndexOf("/") + 1);
+    if (member !== this.#id && joiner.hasJoinedAs(member)) void this.#session.writes.discard(key, createRevision);
   }
 
   /** Rebalances once for all changes of this event-loop iteration. */
@@ -140,7 +162,7 @@ export class PartitionsMember {
       this.#schedule();
       stateOf(hold)?.beginCallback();
       hold.signal.addEventListener("abort", () => ctx.cancel(hold.signal.reason as QuorateError));
-      await runHandler(this.#settings, partition, hold, ctx);
+      await runHandler(this.#settings, partition, hold, ctx, this.#failures);
       if (!hasCode(ctx.reason, "RELEASED")) return;
       const message = `the handler of ${hold.what} released its hold, and will start again: leave the release to own()`;
       this.#settings.warn("released", message);

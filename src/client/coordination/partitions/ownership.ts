@@ -1,4 +1,4 @@
-/** Reads how many partitions have an owner, for the metrics and the dashboard. It needs no running owner, and never writes. */
+/** Reads how many partitions have an owner and which are failing, for the metrics and the dashboard. It needs no running owner, and never writes. */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
@@ -6,7 +6,7 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { getPrefixOp, readNamed } from "../../kv/multi-read.ts";
 import { getOp, prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { MAX_NAMES } from "../../telemetry/instruments.ts";
-import { partitionsLayout } from "./layout.ts";
+import { decodeFailures, partitionsLayout } from "./layout.ts";
 import { MAX_PARTITIONS } from "./partitions.ts";
 
 /** One set of partitions, at one revision. */
@@ -16,12 +16,15 @@ export interface Ownership {
   readonly unowned: number;
   /** The running calls of `own()`. */
   readonly members: number;
+  /** By partition. The error is "" if it was not stored. */
+  readonly failures: ReadonlyMap<number, { readonly member: string; readonly error: string }>;
 }
 
 const PREFIX = "partitions/";
 const PAGE_SIZE = 100;
+const MAX_FAILING_MEMBERS = 256;
 
-/** Makes one request, which returns one key. Returns null if the name has no valid count. */
+/** Makes one request, which returns one key, and one for each failing member. Returns null if the name has no valid count. */
 export async function readOwnership(
   store: Store,
   name: string,
@@ -33,11 +36,17 @@ export async function readOwnership(
     stored: getOp(layout.count),
     owners: getPrefixOp(layout.owners, counting),
     members: getPrefixOp(layout.members, counting),
+    failing: getPrefixOp(layout.failing, { limit: MAX_FAILING_MEMBERS, maxCount: 0 }),
   };
-  const { stored, owners, members } = await readNamed(store, reads, call);
+  const { stored, owners, members, failing } = await readNamed(store, reads, call);
   const count = Number(stored.kvs[0]?.value);
   if (!Number.isInteger(count) || count < 1 || count > MAX_PARTITIONS) return null;
-  return { name, count, unowned: Math.max(0, count - owners.count), members: members.count };
+  const failures = new Map<number, { member: string; error: string }>();
+  for (const { key, value } of failing.kvs) {
+    const member = key.slice(layout.failing.length);
+    for (const [partition, error] of decodeFailures(value, count)) failures.set(partition, { member, error });
+  }
+  return { name, count, unowned: Math.max(0, count - owners.count), members: members.count, failures };
 }
 
 /**

@@ -7,7 +7,7 @@
  * Not guaranteed: a paused owner's handler may still run beside its successor, and `ownerOf` may be stale.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { badValue, checkOptions, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
+import { addedLater, badValue, checkOptions, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
@@ -30,8 +30,10 @@ import type { SessionSource } from "../../session/session.ts";
 import { mismatch } from "../errors.ts";
 import { sessionSourceOf } from "../option-rules.ts";
 import type { PartitionHandler } from "./handler.ts";
+import { Joiner } from "./join.ts";
 import { COUNT, decodeOwner, OWNERS, type PartitionsLayout, partitionsLayout } from "./layout.ts";
 import { type MemberSettings, PartitionsMember } from "./member.ts";
+import { StartCondition } from "./start-condition.ts";
 import { limitedWarnings } from "./warnings.ts";
 
 /** Options for `Partitions`. */
@@ -42,6 +44,11 @@ export interface PartitionsOptions {
   readonly handOverMs?: number;
   /** How long a crashed process keeps its partitions, in ms, rounded up to whole seconds. Default: `sessionTtlMs`. */
   readonly ttlMs?: number;
+  /**
+   * No partition is assigned until this many processes have joined. A call of `own` that has seen an owner never waits
+   * again. Default 1.
+   */
+  readonly minMembers?: number;
 }
 
 /** Options for `Partitions.own`. */
@@ -50,6 +57,13 @@ export interface OwnOptions extends Pick<CallOptions, "signal"> {
   readonly value?: string;
   /** Replaces `PartitionsOptions.handOverMs` for this handler. */
   readonly handOverMs?: number;
+  /**
+   * A name of this process that survives a restart, such as its pod's. At most 512 bytes. The process joins when the
+   * previous one of that name is gone, or after one TTL, so a crash loop holds only one share. Default: it joins at once.
+   */
+  readonly instanceId?: string;
+  /** Replaces `PartitionsOptions.minMembers` for this call. */
+  readonly minMembers?: number;
 }
 
 /** The owner of a partition. */
@@ -66,18 +80,27 @@ export const MAX_PARTITIONS = 4_096;
 const MAX_VALUE_BYTES = 512;
 const DEFAULT_HAND_OVER_MS = 5_000;
 
-const ownerValue: Rule = (value, call, name) => {
-  const text = is.textOrNumber(value, call, name);
-  if (byteStringOfText(text as string).length <= MAX_VALUE_BYTES) return text;
-  throw badValue(value, call, name, `give at most ${MAX_VALUE_BYTES} bytes, such as a URL`);
-};
+function shortText(inner: Rule, example: string): Rule {
+  return (value, call, name) => {
+    const text = inner(value, call, name);
+    if (byteStringOfText(text as string).length <= MAX_VALUE_BYTES) return text;
+    throw badValue(value, call, name, `give at most ${MAX_VALUE_BYTES} bytes, such as ${example}`);
+  };
+}
 
 const PARTITIONS: Spec<PartitionsOptions> = {
   count: required(is.integer(1, MAX_PARTITIONS)),
   handOverMs: is.positiveDuration,
   ttlMs: is.positiveDuration,
+  minMembers: addedLater(is.integer(1)),
 };
-const OWN: Spec<OwnOptions> = { ...is.SIGNAL, value: ownerValue, handOverMs: is.positiveDuration };
+const OWN: Spec<OwnOptions> = {
+  ...is.SIGNAL,
+  value: shortText(is.textOrNumber, "a URL"),
+  handOverMs: is.positiveDuration,
+  instanceId: addedLater(shortText(is.orNumber(is.nonEmptyText), "a pod's name")),
+  minMembers: addedLater(is.integer(1)),
+};
 
 /** The copies that `ownerOf` reads, by prefix. All handles of a name share one, until the store closes. */
 const ownerCaches = new WeakMap<Store, Map<ByteString, Promise<Cache<string>>>>();
@@ -92,6 +115,7 @@ export class Partitions {
   readonly #layout: PartitionsLayout;
   readonly #storedCount: PartitionCount;
   readonly #handOverMs: number;
+  readonly #minMembers: number;
   readonly #mismatch = (found: string): QuorateError =>
     mismatch(this.#description, `the count ${found}`, `${this.count}`);
 
@@ -102,7 +126,7 @@ export class Partitions {
    */
   constructor(source: SessionSource, name: string, options: PartitionsOptions, client?: EndSignal) {
     options = checkOptions("partitions", options, PARTITIONS);
-    const { count, handOverMs = DEFAULT_HAND_OVER_MS } = options;
+    const { count, handOverMs = DEFAULT_HAND_OVER_MS, minMembers = 1 } = options;
     is.nameOf("set of partitions")(name, "partitions", "name");
     this.name = name;
     this.count = count;
@@ -111,6 +135,7 @@ export class Partitions {
     this.#layout = partitionsLayout(name);
     this.#description = describeNamed("partitions", name);
     this.#handOverMs = handOverMs;
+    this.#minMembers = minMembers;
     this.#storedCount = sharedPartitionCount(source.store, {
       key: this.#layout.count,
       expected: count,
@@ -152,6 +177,8 @@ export class Partitions {
     const {
       value = processLabel(processIdentity(store)),
       handOverMs = this.#handOverMs,
+      minMembers = this.#minMembers,
+      instanceId,
       signal,
     } = checkOptions("partitions.own", options, OWN);
     using ctx = new OperationContext(
@@ -159,15 +186,17 @@ export class Partitions {
       { ...(signal && { signal }), label: this.#description },
       ...this.#client,
     );
+    const identity = { name: this.name, layout: this.#layout, instanceId };
     const settings = {
-      name: this.name,
+      ...identity,
       count: this.count,
-      layout: this.#layout,
       mismatch: this.#mismatch,
       handler,
       value,
       handOverMs,
       warn: limitedWarnings(store.clock),
+      joiner: new Joiner(identity),
+      start: new StartCondition(this.name, minMembers),
     };
     await outsideHoldScope(() => outsideTrace(() => this.#keepJoining(settings, ctx)));
   }

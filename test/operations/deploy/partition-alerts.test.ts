@@ -1,0 +1,51 @@
+/** Lets promtool evaluate the shipped rules on the metrics of partitions whose handlers fail. */
+import assert from "node:assert/strict";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { join } from "node:path";
+import { test } from "node:test";
+import { createMonitor } from "../../../src/monitoring/index.ts";
+import { missing, output } from "../../support/programs.ts";
+import { Fleet, untilAborted } from "../../work/partition-fleet.ts";
+
+process.removeAllListeners("warning");
+const skip = missing({ name: "promtool", package: "prometheus", probe: ["promtool", "--version"] });
+const RULES = join(import.meta.dirname, "../../../deploy/monitoring/alerts-overdue.yaml");
+
+test("the alert fires while handlers keep failing, but not for half a minute of failures", { skip }, async (t) => {
+  const fleet = new Fleet();
+  const { q, store } = fleet.connect();
+  const [monitor, startedAt] = [createMonitor(q), store.clock.now()];
+  for (const [name, fixedAt] of Object.entries({ down: 240_000, burst: 30_000 })) {
+    const isFixed = () => store.clock.now() - startedAt > fixedAt;
+    void q.partitions(name, { count: 2 }).own((owned) => (isFixed() ? untilAborted(owned) : assert.fail()));
+  }
+  const series = new Map();
+  for (let scrapes = 0; scrapes < 24; scrapes++) {
+    await fleet.advance(15_000);
+    for (const [, name, value] of (await fleet.runUntil(monitor.metrics())).matchAll(/^(quorate_part.*) (\S+)$/gm))
+      series.set(name, `${series.get(name) ?? ""} ${value}`);
+  }
+  assert.equal(await output("promtool", ["check", "metrics"], { input: await fleet.runUntil(monitor.metrics()) }), "");
+
+  const alert = {
+    exp_labels: { severity: "critical", quorate_partitions_name: "down" },
+    exp_annotations: {
+      summary: "The handlers of 2 partitions of down keep failing. The dashboard shows their process and error.",
+    },
+  };
+  const group = {
+    interval: "15s",
+    input_series: [...series].map(([name, values]) => ({ series: name, values })),
+    alert_rule_test: Object.entries({ "1m": [], "2m": [alert], "3m": [alert], "6m": [] }).map(([time, alerts]) => ({
+      alertname: "QuoratePartitionsFailing",
+      eval_time: time,
+      exp_alerts: alerts,
+    })),
+  };
+  const directory = mkdtempSync(join(tmpdir(), "quorate-alerts-"));
+  t.after(() => rmSync(directory, { recursive: true }));
+  const file = join(directory, "test.yaml");
+  writeFileSync(file, JSON.stringify({ rule_files: [RULES], tests: [group] }));
+  assert.match(await output("promtool", ["test", "rules", file]), /SUCCESS/);
+});
