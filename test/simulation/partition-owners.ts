@@ -1,7 +1,11 @@
-/** A seeded run of `q.partitions()`: processes write under their locks while faults occur, and must then settle. */
+/**
+ * A seeded run of `q.partitions()`: processes write under their locks while faults occur, and must then settle. After
+ * that, one process crashes in a loop and one has failing handlers, while the others must keep their shares.
+ */
 import assert from "node:assert/strict";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
+import { readOwnership } from "../../src/client/coordination/partitions/ownership.ts";
 import { prefixRange } from "../../src/client/kv/requests.ts";
 import { nullLogger } from "../../src/shared/node/logger.ts";
 import { testCluster } from "../../src/simulator/testkit/index.ts";
@@ -26,8 +30,11 @@ export function inMemory(random) {
       return { q: new Quorate(store, CLIENT), process };
     },
     disconnect: ({ store }, ms) => store.faults.refuse(ms),
-    outage(clients, ms) {
+    /** As on a member, no lease expires during an outage. */
+    outage(clients, ms, leases) {
       for (const { store } of clients) store.faults.refuse(ms);
+      const renew = () => leases.map((id) => world.server.renew(id));
+      for (let at = ms; at > 0; at -= 500) world.server.clock.after(at, renew);
     },
     loseResponses({ store }) {
       store.faults.nextWrites(...Array.from({ length: 4 }, unknownOutcome));
@@ -75,14 +82,23 @@ class Simulation {
   hasFaults = true;
   started = 0;
 
-  constructor(world, random) {
-    Object.assign(this, { world, random, count: random.pick([2, 7, 12]) });
+  /** @param released the exports of an earlier release, which then runs about half of the processes */
+  constructor(world, random, released) {
+    const size = 2 + random.below(3);
+    const minMembers = 1 + random.below(size);
+    Object.assign(this, { world, random, released, size, minMembers, count: random.pick([2, 7, 12]) });
   }
 
-  async join() {
-    const owner = { ...(await this.world.connect()), value: `p${this.started++}`, stop: new AbortController() };
-    const options = { value: owner.value, signal: owner.stop.signal, handOverMs: HAND_OVER_MS };
-    void owner.q
+  /** A process that replaces another passes its `instanceId`. */
+  async join({ instanceId, isBroken = false, isOld = this.released !== undefined && this.random.below(2) === 0 } = {}) {
+    const { q, process } = await this.world.connect();
+    const value = `p${this.started++}`;
+    instanceId ??= this.random.pick([value, value, undefined]);
+    const client = isOld ? new this.released.Quorate(q.store, CLIENT) : q;
+    const owner = { q, client, process, value, instanceId, isBroken, isOld, stop: new AbortController() };
+    const added = isOld ? {} : { instanceId, minMembers: this.minMembers };
+    const options = { value, signal: owner.stop.signal, handOverMs: HAND_OVER_MS, ...added };
+    void client
       .partitions("rooms", { count: this.count })
       .own((owned) => this.serve(owner, owned), options)
       .catch((error) => this.violations.push(`own() rejected with ${error.stack}`))
@@ -106,12 +122,12 @@ class Simulation {
     if (former && !former.owner.isDead && !former.owner.isPaused && (former.hold.held || !former.signal.aborted))
       violations.push(`${partition} has two owners`);
     const index = runs.push({ owner, partition, hold, signal, revision: this.world.revision() }) - 1;
-    const write = () => void owner.q.guard(hold).put(`state/${partition}`, `${index}`).catch(ignore);
+    const write = () => void owner.client.guard(hold).put(`state/${partition}`, `${index}`).catch(ignore);
     const sleep = (ms) => new Promise((resolve) => void owner.q.store.clock.after(ms, resolve));
     const kind = this.hasFaults ? random.pick(["saves", "saves", "throws", "returns", "overruns"]) : "saves";
     write();
-    if (kind === "throws") throw new Error("injected by the test");
-    if (kind === "returns") return;
+    if (kind === "throws" || owner.isBroken) throw new Error("injected by the test");
+    if (kind === "returns" || owner.isRepaired) return;
     const aborted = new Promise((resolve) => signal.addEventListener("abort", resolve));
     while (this.hasFaults && !signal.aborted) await Promise.race([aborted, sleep(random.below(TTL_MS))]).then(write);
     await aborted;
@@ -124,16 +140,17 @@ class Simulation {
   async disturb(fault) {
     const { world, random } = this;
     const victim = random.pick(this.live);
-    if (fault === "kill") this.kill(this.take());
-    else this.take().stop.abort();
-    await this.join();
+    const leaving = this.take();
+    if (fault === "kill") this.kill(leaving);
+    else leaving.stop.abort();
+    await this.join({ instanceId: leaving.instanceId });
     await world.advance(random.below(random.pick([30, 400])));
     const ms = random.below(2 * TTL_MS);
     const clients = this.live.map(({ q }) => q);
     const faults = {
       kill: ignore,
       disconnect: () => world.disconnect(victim.q, ms),
-      outage: () => world.outage(clients, ms),
+      outage: () => world.outage(clients, ms, [...new Set(this.runs.map(({ hold }) => hold.session.id))]),
       loseResponses: () => world.loseResponses(random.pick(clients)),
       pause() {
         victim.isPaused = true;
@@ -147,6 +164,63 @@ class Simulation {
     const end = faults[fault]();
     await world.advance(ms);
     await end?.();
+  }
+
+  /** Starts the processes one by one. A process of an earlier release does not wait for `minMembers`. */
+  async coldStart() {
+    while (this.live.length < this.size) {
+      if (this.live.length < this.minMembers && !this.live.some(({ isOld }) => isOld))
+        assert.deepEqual(this.runs, [], "no partition is assigned before minMembers have joined");
+      await this.join();
+      await this.world.advance(this.random.pick([0, 150]));
+    }
+    await this.world.advance(500);
+    assert.ok(this.runs.length > 0, "partitions are assigned once minMembers have joined");
+  }
+
+  /** Passes time, and asserts that the live processes lose no more than one further process would take from them. */
+  async assertSharesKept(ms) {
+    const share = Math.floor(this.count / (this.live.length + 1));
+    for (let left = ms; left > 0; left -= 100) {
+      await this.world.advance(Math.min(left, 100));
+      const serving = this.runs.filter(({ signal }) => !signal.aborted);
+      for (const owner of this.live) {
+        const { length } = serving.filter((run) => run.owner === owner);
+        assert.ok(length >= share, `${owner.value} serves ${length} partitions, and its share is ${share}`);
+      }
+    }
+  }
+
+  async crashLoop() {
+    const maxUptimeMs = this.random.pick([300, 1_000, TTL_MS]);
+    for (let left = 2 * TTL_MS; left > 0; ) {
+      await this.join({ instanceId: "faulty", isOld: false });
+      const [faulty, uptimeMs] = [this.live.pop(), 100 + this.random.below(maxUptimeMs)];
+      await this.assertSharesKept(uptimeMs);
+      this.kill(faulty);
+      left -= uptimeMs;
+    }
+    await this.assertSharesKept(1.5 * TTL_MS);
+  }
+
+  /** The failing partitions are reported and stay with their process, until it recovers, stops or dies. */
+  async failHandlers(store) {
+    const { world, random } = this;
+    const failing = async () => [...(await world.play(readOwnership(store, "rooms", {}))).failures.keys()];
+    await this.join({ isBroken: true, isOld: false });
+    const broken = this.live.pop();
+    await this.assertSharesKept(8_500);
+    const holds = new Map(this.runs.filter(({ owner }) => owner === broken).map((run) => [run.hold, run.partition]));
+    assert.ok([...holds.keys()].every(({ held }) => held));
+    assert.equal(holds.size, Math.floor(this.count / (this.live.length + 1)));
+    assert.deepEqual(new Set(await failing()), new Set(holds.values()));
+    const end = random.pick(["recovery", "stop", "kill"]);
+    if (end === "recovery") Object.assign(broken, { isBroken: false, isRepaired: true });
+    else if (end === "stop") broken.stop.abort();
+    else this.kill(broken);
+    await this.assertSharesKept({ recovery: 14_000, stop: TTL_MS / 2, kill: 1.5 * TTL_MS }[end]);
+    assert.deepEqual(await failing(), [], `nothing is failing after a ${end}`);
+    if (end === "recovery") this.live.push(broken);
   }
 
   /** Asserts that each partition has one owner, which `ownerOf()` reports, and that the shares are even. */
@@ -186,14 +260,16 @@ class Simulation {
     const { q } = await world.connect();
     const rooms = q.partitions("rooms", { count: this.count });
     await world.play(rooms.ownerOf("a"));
-    for (let left = 2 + random.below(3); left > 0; left--) await this.join();
-    await world.advance(500);
+    await this.coldStart();
     const faults = ["kill", "pause", "disconnect", "outage", "loseResponses", "loseResponses"];
     while (faults.length > 0) await this.disturb(faults.splice(random.below(faults.length), 1)[0]);
 
     this.hasFaults = false;
     await world.advance(5 * TTL_MS);
     await this.assertSettled(rooms);
+    // A partition that was failing is reported as recovered, with one more write.
+    const { failures } = await world.play(readOwnership(q.store, "rooms", {}));
+    if (failures.size > 0) await world.advance(32_000);
     const before = [runs.length, world.revision()];
     await world.advance(TTL_MS);
     assert.deepEqual([runs.length, world.revision()], before, "nothing moves once the faults have stopped");
@@ -203,8 +279,13 @@ class Simulation {
       const leaving = this.live.shift();
       const share = runs.filter(({ owner, signal }) => owner === leaving && !signal.aborted).length;
       await this.assertMoves(rooms, share, () => leaving.stop.abort());
-      await this.assertMoves(rooms, Math.floor(this.count / (this.live.length + 1)), () => this.join());
+      const restart = () => this.join({ instanceId: leaving.instanceId });
+      await this.assertMoves(rooms, Math.floor(this.count / (this.live.length + 1)), restart);
     }
+    await this.crashLoop();
+    await this.assertSettled(rooms);
+    await this.failHandlers(q.store);
+    await this.assertSettled(rooms);
     await world.play(this.assertFenced(q));
   }
 
@@ -217,11 +298,11 @@ class Simulation {
   }
 }
 
-export async function simulateOwners(createWorld, seed) {
+export async function simulateOwners(createWorld, seed, released) {
   const random = seeded(seed);
   const world = await createWorld(random);
   try {
-    await new Simulation(world, random).run();
+    await new Simulation(world, random, released).run();
   } finally {
     await world.close();
   }
