@@ -1,11 +1,10 @@
 /** Executes API requests, and handles login, read-only mode, input validation and timeouts. */
 
 import { setMaxListeners } from "node:events";
-import type { IncomingMessage, ServerResponse } from "node:http";
 import { inBackground } from "../shared/arguments/background.ts";
 import { checkOptions, required, type Spec, STRICT } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
-import { HttpError, readJson } from "./http.ts";
+import { HttpError, type Incoming, jsonReply, type Reply, readJson } from "./http.ts";
 import { Identity, isUnauthenticated } from "./identity.ts";
 import type { Input, SessionInfo } from "./protocol.ts";
 import type { Context, Route } from "./route.ts";
@@ -40,25 +39,24 @@ export class Api {
     this.#readOnly = readOnly;
   }
 
-  /** Executes the named API request and returns the response body. */
-  async call(name: string, request: IncomingMessage, response: ServerResponse): Promise<unknown> {
+  /** Executes the named API request. */
+  async call(name: string, request: Incoming): Promise<Reply> {
     const body = await readJson(request);
     const token = tokenOf(request);
     switch (name) {
       case "session":
-        return this.#describe(await this.#identify(token));
+        return jsonReply(this.#describe(await this.#identify(token)));
       case "login": {
         const identity = await this.#login(validateBody(name, body, LOGIN));
         void this.#sessions.end(token);
-        response.appendHeader("set-cookie", sessionCookie(request, this.#sessions.add(identity)));
-        return this.#describe(identity);
+        const cookie = sessionCookie(request, this.#sessions.add(identity));
+        return jsonReply(this.#describe(identity), { "set-cookie": cookie });
       }
       case "logout":
         void this.#sessions.end(token);
-        response.appendHeader("set-cookie", sessionCookie(request, ""));
-        return null;
+        return jsonReply(null, { "set-cookie": sessionCookie(request, "") });
       default:
-        return await this.#route(name, body, token, response);
+        return jsonReply(await this.#route(name, body, token, request.signal));
     }
   }
 
@@ -67,7 +65,7 @@ export class Api {
     await this.#sessions.endAll();
   }
 
-  async #route(name: string, body: unknown, token: string, response: ServerResponse): Promise<unknown> {
+  async #route(name: string, body: unknown, token: string, disconnected: AbortSignal): Promise<unknown> {
     const route = ROUTES.get(name);
     if (route === undefined)
       throw new HttpError(404, "NOT_FOUND", `unknown route ${JSON.stringify(name)}: reload the page`);
@@ -86,7 +84,11 @@ export class Api {
     setMaxListeners(0, signal);
     const timer = setTimeout(() => controller.abort(new Error(`${name} timed out after ${timeoutMs} ms`)), timeoutMs);
     // Only a query is aborted when the browser disconnects. An action continues if the user closes the page.
-    if (route.kind === "query") response.once("close", () => controller.abort());
+    const abortQuery = (): void => {
+      if (route.kind === "query") controller.abort();
+    };
+    if (disconnected.aborted) abortQuery();
+    disconnected.addEventListener("abort", abortQuery);
     try {
       return await route.run(input, {
         q,
@@ -99,6 +101,9 @@ export class Api {
       throw error;
     } finally {
       clearTimeout(timer);
+      disconnected.removeEventListener("abort", abortQuery);
+      // A query that has failed can leave parallel reads in flight.
+      abortQuery();
     }
   }
 

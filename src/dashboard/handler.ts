@@ -4,6 +4,7 @@ import { CONNECT_STORE } from "../client/connection/connect-store.ts";
 import { parseEndpoints } from "../client/connection/grpc/endpoint.ts";
 import { type EncryptionKey, encrypted } from "../encryption/index.ts";
 import type { ConnectStoreOptions, Quorate } from "../index.ts";
+import type { AddedMethods } from "../shared/arguments/added-methods.ts";
 import {
   addedLater,
   checkOptions,
@@ -15,12 +16,13 @@ import {
 } from "../shared/arguments/check.ts";
 import { type DefaultsVersion, defaultsVersion } from "../shared/arguments/defaults.ts";
 import * as is from "../shared/arguments/rules.ts";
+import { fetchHandler, nodeListener, serveNode } from "./adapters.ts";
 import { Api } from "./api.ts";
 import { fastifyPlugin } from "./fastify.ts";
-import { HttpError, sendError, sendJson } from "./http.ts";
+import { errorReply, HttpError, type Incoming, type Reply } from "./http.ts";
 import { Identity } from "./identity.ts";
 import { checkHost, checkOrigin, parseHost } from "./origin.ts";
-import { pathOf, servePage } from "./page.ts";
+import { servePage } from "./page.ts";
 
 /** Options for `createDashboard`. Set either `client` or `endpoints`. */
 export interface DashboardOptions {
@@ -40,8 +42,13 @@ export interface DashboardOptions {
   readonly encryptionKeys?: readonly EncryptionKey[] | undefined;
 }
 
+interface FetchMethod {
+  /** The same dashboard as a Fetch handler, as in Hono's `(c) => dashboard.fetch(c.req.raw)`. Set `basePath` to its route. */
+  readonly fetch: (request: Request) => Promise<Response>;
+}
+
 /** A request handler for `app.use(path, dashboard)` in Express, or for `http.createServer(dashboard)`. */
-export interface Dashboard extends AsyncDisposable {
+export interface Dashboard extends AsyncDisposable, AddedMethods<FetchMethod> {
   (request: IncomingMessage, response: ServerResponse): void;
   /** A Fastify plugin: `app.register(dashboard.fastify, { prefix })`. */
   readonly fastify: (instance: object) => Promise<void>;
@@ -89,32 +96,27 @@ export function createDashboard(options: DashboardOptions): Dashboard {
   const api = new Api(defaultIdentity(source), readOnly, keys);
   const base = basePath.replace(/\/?$/, "/");
 
-  async function respond(request: IncomingMessage, response: ServerResponse, path: string): Promise<void> {
+  async function dispatch(request: Incoming): Promise<Reply> {
     checkHost(request, allowedHosts);
-    const route = /^api\/(\w+)$/.exec(path)?.[1];
+    const route = /^api\/(\w+)$/.exec(request.path)?.[1];
     const methods = route === undefined ? ["GET", "HEAD"] : ["POST"];
-    if (!methods.includes(request.method ?? "")) {
-      response.setHeader("allow", methods.join(", "));
-      throw new HttpError(405, "INVALID_ARGUMENT", `${request.method} is not allowed here: use ${methods[0]}`);
+    if (!methods.includes(request.method)) {
+      const message = `${request.method} is not allowed here: use ${methods[0]}`;
+      return errorReply(new HttpError(405, "INVALID_ARGUMENT", message), { allow: methods.join(", ") });
     }
-    if (route === undefined) return await servePage(request, response, path);
+    if (route === undefined) return await servePage(request);
     checkOrigin(request, allowedHosts);
-    sendJson(response, 200, await api.call(route, request, response));
+    return await api.call(route, request);
   }
 
-  function serve(request: IncomingMessage, response: ServerResponse, path: string): void {
-    respond(request, response, path).catch((error: unknown) => sendError(response, error));
-  }
-
-  function handle(request: IncomingMessage, response: ServerResponse): void {
-    const path = pathOf(request.url);
-    // Express has already removed its mount path.
-    const prefix = "baseUrl" in request && request.baseUrl !== "" ? "/" : base;
-    serve(request, response, `${path}/`.startsWith(prefix) ? path.slice(prefix.length) : path);
-  }
-
+  const respond = (request: Incoming): Promise<Reply> => dispatch(request).catch((error) => errorReply(error));
   const close = (): Promise<void> => api.close();
-  return Object.assign(handle, { fastify: fastifyPlugin(serve), close, [Symbol.asyncDispose]: close });
+  return Object.assign(nodeListener(respond, base), {
+    fetch: fetchHandler(respond, base),
+    fastify: fastifyPlugin((request, response, path) => serveNode(respond, request, response, path)),
+    close,
+    [Symbol.asyncDispose]: close,
+  });
 }
 
 function defaultIdentity({ client, endpoints, connection }: DashboardOptions): Identity {

@@ -1,8 +1,29 @@
-/** Reads JSON requests, and writes responses with the dashboard's security headers. */
-import type { IncomingMessage, ServerResponse } from "node:http";
+/** Reads JSON requests, and builds responses with the dashboard's security headers. */
 import { messageIn } from "../client/work/tasks/state/advice.ts";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
 import { AS_BUTTONS } from "./advice.ts";
+
+/** A request from any kind of server. It has no socket, so no check can depend on one. */
+export interface Incoming {
+  readonly method: string;
+  /** The host and port that the browser asked for, or "". */
+  readonly host: string;
+  /** The path below the base path, without a leading slash. */
+  readonly path: string;
+  /** The path with the base path. */
+  readonly fullPath: string;
+  /** Aborts when the browser disconnects. */
+  readonly signal: AbortSignal;
+  header(name: string): string | undefined;
+  /** Returns the unread body, or what other middleware has made of it: undefined if it has kept nothing. */
+  body(): { readonly chunks: AsyncIterable<Uint8Array> | readonly Uint8Array[] } | { readonly consumed: unknown };
+}
+
+export interface Reply {
+  readonly status: number;
+  readonly headers: Readonly<Record<string, string>>;
+  readonly body: string;
+}
 
 /** The body of every error response. */
 export interface ErrorBody {
@@ -48,20 +69,17 @@ export class HttpError extends Error {
   }
 }
 
-export function send(response: ServerResponse, status: number, type: string, body: string): void {
-  // The application's timeout middleware may have responded already.
-  if (response.headersSent) return;
-  const content = { "content-type": `${type}; charset=utf-8`, "content-length": Buffer.byteLength(body) };
-  response.writeHead(status, { ...HEADERS, ...content }).end(body);
+export function reply(status: number, type: string, body: string, headers: Reply["headers"] = {}): Reply {
+  return { status, headers: { ...HEADERS, "content-type": `${type}; charset=utf-8`, ...headers }, body };
 }
 
-export function sendJson(response: ServerResponse, status: number, value: unknown): void {
-  send(response, status, "application/json", JSON.stringify(value ?? null));
+export function jsonReply(value: unknown, headers?: Reply["headers"]): Reply {
+  return reply(200, "application/json", JSON.stringify(value ?? null), headers);
 }
 
-export function sendError(response: ServerResponse, error: unknown): void {
+export function errorReply(error: unknown, headers?: Reply["headers"]): Reply {
   const { status, code, message } = asHttpError(error);
-  sendJson(response, status, { error: { code, message } } satisfies ErrorBody);
+  return { ...jsonReply({ error: { code, message } } satisfies ErrorBody, headers), status };
 }
 
 function asHttpError(error: unknown): HttpError {
@@ -72,14 +90,15 @@ function asHttpError(error: unknown): HttpError {
 }
 
 /** Returns the parsed body, whether or not a body parser has read it already. */
-export async function readJson(request: IncomingMessage & { readonly body?: unknown }): Promise<unknown> {
+export async function readJson(request: Incoming): Promise<unknown> {
   // Requiring this content type also prevents CSRF, because another site can send it only after a CORS preflight.
-  const type = request.headers["content-type"] ?? "";
+  const type = request.header("content-type") ?? "";
   if (!/^application\/json\s*(;|$)/i.test(type)) {
     throw new HttpError(415, "INVALID_ARGUMENT", `Content-Type is ${JSON.stringify(type)}: send application/json`);
   }
-  checkSize(Number(request.headers["content-length"] ?? 0));
-  const body = request.readableEnded ? request.body : await readBytes(request);
+  checkSize(Number(request.header("content-length") ?? 0));
+  const source = request.body();
+  const body = "chunks" in source ? await readBytes(source.chunks) : source.consumed;
   if (body === undefined) {
     const remedy = "mount the dashboard before that middleware, or in Fastify register its plugin";
     throw new HttpError(500, "CONFIG", `the request body was consumed by other middleware: ${remedy}`);
@@ -93,18 +112,13 @@ export async function readJson(request: IncomingMessage & { readonly body?: unkn
   }
 }
 
-async function readBytes(request: IncomingMessage): Promise<Buffer> {
-  const chunks: Buffer[] = [];
+async function readBytes(source: AsyncIterable<Uint8Array> | readonly Uint8Array[]): Promise<Buffer> {
+  const chunks: Uint8Array[] = [];
   let size = 0;
-  try {
-    for await (const chunk of request.iterator({ destroyOnReturn: false }) as AsyncIterable<Buffer>) {
-      size += chunk.length;
-      checkSize(size);
-      chunks.push(chunk);
-    }
-  } finally {
-    // Discards the rest of an oversized body, so that the sender can read the error.
-    request.resume();
+  for await (const chunk of source) {
+    size += chunk.length;
+    checkSize(size);
+    chunks.push(chunk);
   }
   return Buffer.concat(chunks);
 }

@@ -1,5 +1,5 @@
 /**
- * The web dashboard, as a request handler for Express, Fastify and `node:http`.
+ * The web dashboard, as a request handler for Express, Fastify, `node:http` and the Fetch API.
  *
  * @packageDocumentation
  */

@@ -1,20 +1,14 @@
 /** Defends against DNS rebinding (Host) and cross-site requests (Origin). Neither check authenticates a user. */
-import type { IncomingMessage } from "node:http";
 import { isIP } from "node:net";
-import { HttpError } from "./http.ts";
+import { HttpError, type Incoming } from "./http.ts";
 
 /** Parses `name` or `name:port`. Returns null for anything else. */
 export function parseHost(host: string, protocol = "http:"): URL | null {
   return /^([\w.-]+|\[[\da-f:.]+\])(:\d+)?$/i.test(host) ? URL.parse(`${protocol}//${host}`) : null;
 }
 
-export function hostOf({ headers }: IncomingMessage): string {
-  return String(headers.host ?? headers[":authority"] ?? "");
-}
-
 /** Rejects a Host header that is not allowed. DNS rebinding needs a DNS name, so IP addresses are always accepted. */
-export function checkHost(request: IncomingMessage, allowed: readonly string[]): void {
-  const host = hostOf(request);
+export function checkHost({ host }: Incoming, allowed: readonly string[]): void {
   const name = parseHost(host)?.hostname ?? "";
   if (name === "localhost" || isIP(name.replace(/^\[|\]$/g, "")) !== 0) return;
   if (allowed.some((one) => parseHost(one)?.hostname === name)) return;
@@ -25,15 +19,15 @@ export function checkHost(request: IncomingMessage, allowed: readonly string[]):
  * Rejects cross-origin requests. Browsers send Origin with every POST. `allowed` covers reverse proxies that rewrite
  * Host.
  */
-export function checkOrigin(request: IncomingMessage, allowed: readonly string[]): void {
-  const { origin, "sec-fetch-site": site = "same-origin" } = request.headers;
+export function checkOrigin(request: Incoming, allowed: readonly string[]): void {
+  const origin = request.header("origin");
+  const site = request.header("sec-fetch-site") ?? "same-origin";
   if (site !== "same-origin") {
     throw new HttpError(403, "PERMISSION_DENIED", "the request came from another origin: use the dashboard's own page");
   }
   if (origin === undefined) return;
   const url = URL.parse(origin);
-  if (url !== null && [hostOf(request), ...allowed].some((one) => parseHost(one, url.protocol)?.host === url.host))
-    return;
+  if (url !== null && [request.host, ...allowed].some((one) => parseHost(one, url.protocol)?.host === url.host)) return;
   throw notAllowed(`Origin ${JSON.stringify(origin)}`);
 }
 

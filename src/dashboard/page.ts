@@ -1,7 +1,6 @@
 /** Serves the HTML page, its script and its styles. All URLs are relative, so any base path works. */
-import type { IncomingMessage, ServerResponse } from "node:http";
 import { loadAssets } from "./assets.ts";
-import { HttpError, send } from "./http.ts";
+import { HttpError, type Incoming, type Reply, reply } from "./http.ts";
 
 const HTML = `<!doctype html>
 <html lang="en">
@@ -17,23 +16,14 @@ const HTML = `<!doctype html>
 </html>
 `;
 
-/** @param path relative to the base path */
-export async function servePage(
-  request: IncomingMessage & { readonly originalUrl?: string },
-  response: ServerResponse,
-  path: string,
-): Promise<void> {
-  if (path === "app.js") return send(response, 200, "text/javascript", (await loadAssets()).script);
-  if (path === "app.css") return send(response, 200, "text/css", (await loadAssets()).styles);
+export async function servePage({ path, fullPath }: Incoming): Promise<Reply> {
+  if (path === "app.js") return reply(200, "text/javascript", (await loadAssets()).script);
+  if (path === "app.css") return reply(200, "text/css", (await loadAssets()).styles);
   if (path !== "")
     throw new HttpError(404, "NOT_FOUND", `${JSON.stringify(path)} is not found: check the URL and basePath`);
-  // Prefer `originalUrl`, because Express removes the base path from `url`.
-  const lastSegment = pathOf(request.originalUrl ?? request.url)
-    .split("/")
-    .at(-1);
-  if (lastSegment === "") return send(response, 200, "text/html", HTML);
-  response.setHeader("location", `./${lastSegment}/`);
-  send(response, 302, "text/plain", "");
+  const lastSegment = fullPath.split("/").at(-1);
+  if (lastSegment === "") return reply(200, "text/html", HTML);
+  return reply(302, "text/plain", "", { location: `./${lastSegment}/` });
 }
 
 export function pathOf(url = "/"): string {

@@ -1,7 +1,7 @@
 /** Login sessions. They are kept in memory, and the browser holds only a random token. */
 import { randomBytes } from "node:crypto";
-import type { IncomingMessage } from "node:http";
-import { hostOf, parseHost } from "./origin.ts";
+import type { Incoming } from "./http.ts";
+import { parseHost } from "./origin.ts";
 
 export const SESSION_MS: number = 8 * 3_600_000;
 export const MAX_SESSIONS = 100;
@@ -44,21 +44,21 @@ export class Sessions<Value extends { close(): Promise<void> }> {
 }
 
 /** The request's session token, or "". */
-export function tokenOf(request: IncomingMessage): string {
-  return new RegExp(`(?:^|;\\s*)${cookieName(request)}=([\\w-]+)`).exec(request.headers.cookie ?? "")?.[1] ?? "";
+export function tokenOf(request: Incoming): string {
+  return new RegExp(`(?:^|;\\s*)${cookieName(request)}=([\\w-]+)`).exec(request.header("cookie") ?? "")?.[1] ?? "";
 }
 
 /**
  * Returns a Set-Cookie value; an empty token clears the cookie. It has no Path attribute, so browsers limit the cookie
  * to `<base path>/api`.
  */
-export function sessionCookie(request: IncomingMessage, token: string): string {
-  const secure = request.headers.origin?.startsWith("https:") === true ? "; Secure" : "";
+export function sessionCookie(request: Incoming, token: string): string {
+  const secure = request.header("origin")?.startsWith("https:") === true ? "; Secure" : "";
   const seconds = token === "" ? 0 : SESSION_MS / 1000;
   return `${cookieName(request)}=${token}; Max-Age=${seconds}; HttpOnly; SameSite=Strict${secure}`;
 }
 
 /** Returns the session cookie's name. It includes the port, because all ports of a host share their cookies. */
-function cookieName(request: IncomingMessage): string {
-  return `quorate_session${parseHost(hostOf(request))?.port ?? ""}`;
+function cookieName(request: Incoming): string {
+  return `quorate_session${parseHost(request.host)?.port ?? ""}`;
 }

@@ -1,0 +1,14 @@
+/** Checked by the compiler, never run: `fetch` needs no check, and a mock of an earlier release needs no `fetch`. */
+import type { Dashboard } from "../../src/dashboard/index.ts";
+
+declare const dashboard: Dashboard;
+declare const request: Request;
+declare function serve(options: { fetch: (request: Request, env: unknown) => Promise<Response> }): void;
+
+(await dashboard.fetch(request)) satisfies Response;
+serve({ fetch: dashboard.fetch });
+// @ts-expect-error a framework's context is not a request
+await dashboard.fetch({ req: { raw: request } });
+
+const close = async (): Promise<void> => undefined;
+Object.assign(() => undefined, { fastify: close, close, [Symbol.asyncDispose]: close }) satisfies Dashboard;
