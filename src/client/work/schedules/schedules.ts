@@ -74,6 +74,7 @@ import {
   submitOptionsOf,
   tryDecodeSchedule,
 } from "./stored-schedule.ts";
+import { UntakenRuns } from "./untaken-runs.ts";
 
 export type { Missed, Overlap, Schedule, ScheduleOptions } from "./stored-schedule.ts";
 
@@ -109,6 +110,7 @@ export class Schedules {
   readonly #taskType: (name: string) => TaskType<unknown, unknown>;
   readonly #orderedIds: OrderedIds;
   readonly #stalledRuns: StalledRuns;
+  readonly #untakenRuns: UntakenRuns;
   readonly #firstRuns: FirstRuns;
   readonly #standby: Standby;
   readonly #advances: Advances;
@@ -119,6 +121,7 @@ export class Schedules {
     this.#taskType = taskType;
     this.#orderedIds = new OrderedIds(sessions.store);
     this.#firstRuns = new FirstRuns(sessions.store);
+    this.#untakenRuns = new UntakenRuns(sessions.store);
     this.#standby = new Standby(sessions.store.clock);
     this.#advances = new Advances(sessions.store);
     this.#stalledRuns = new StalledRuns(sessions.store.clock);
@@ -308,7 +311,7 @@ export class Schedules {
     const cached = cache.get(key);
     if (cached !== undefined && cached.kv.modRevision === kv?.modRevision) return;
     cache.delete(key);
-    if (kv === undefined) return;
+    if (kv === undefined) return this.#untakenRuns.forget(key);
     const { clock } = this.#sessions.store;
     try {
       const stored = decodeSchedule(kv);
@@ -396,7 +399,9 @@ export class Schedules {
         const putSchedule = putOp(kv.key, encodeSchedule(countRun(advanced)));
         const extraOps = { compare: [isUnchanged], success: [putSchedule] };
         const input = new StoredInput(advanced.input ?? null);
-        const { duplicate } = await outsideTrace(() => taskType.submitWith(input, options, extraOps));
+        const { duplicate } = await outsideTrace(() =>
+          this.#untakenRuns.submit(name, advanced, extraOps, (ops) => taskType.submitWith(input, options, ops)),
+        );
         if (!duplicate) return "advanced";
       }
       if ((cache.get(kv.key)?.kv.modRevision ?? 0) > kv.modRevision) return "lost";

@@ -364,6 +364,7 @@ function taskWrites(
       ? (claim: Claim): void => typeContext.completionWatcherFor(typeContext.type).localRuns.add(id, claim)
       : undefined,
     success: [...success, ...extraOps.success],
+    onResponses: extraOps.onResponses,
     ...(messageKey !== undefined && { deferred: { key: messageKey, wakeKeys } }),
   };
 }

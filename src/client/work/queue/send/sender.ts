@@ -393,6 +393,7 @@ export class Sender {
         dedupeOps = await this.#dedupeOps(dedupeKey, messageId, ctx);
         continue;
       }
+      if (result.succeeded && result.responses !== null) extra.onResponses?.(result.responses);
       if (result.succeeded) return withMessageId({ token: messageId, duplicate: false });
       if (!(await this.#advancePastConflict(result, dedupeKey, entry.readLast))) {
         void chunks.discard();

@@ -1,7 +1,7 @@
 /** Computes what a new message writes, without any IO. */
 
 import { assert } from "../../../../errors.ts";
-import type { ByteString, Compare, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare, RequestOp, ResponseOp } from "../../../../shared/wire/kv.ts";
 import type { StagedPut, StagedWrite } from "../../../kv/staging.ts";
 import type { Claim } from "./claim.ts";
 import { entryOf } from "./entry.ts";
@@ -19,6 +19,8 @@ export interface ExtraOps {
   readonly hasOneAttempt?: boolean;
   /** Permits an eager start (`../handoff/eager-start.ts`), and is called with its claim. */
   readonly onEagerStart?: ((claim: Claim) => void) | undefined;
+  /** Gets the responses of a successful `send`, unless they were lost. */
+  readonly onResponses?: ((responses: readonly ResponseOp[]) => void) | undefined;
   /** Stores the message at `key` instead of enqueuing it, and puts `wakeKeys`. The queue's owner enqueues it later. */
   readonly deferred?: { readonly key: ByteString; readonly wakeKeys: readonly ByteString[] };
 }
