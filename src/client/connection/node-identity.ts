@@ -4,7 +4,7 @@ let identity: ProcessIdentity | undefined;
 
 /** Returns this process's host name and ID. */
 export function nodeIdentity(): ProcessIdentity {
-  identity ??= { host: hostname(), pid: process.pid };
+  identity ??= { host: hostname(), pid: process.pid, timeOrigin: performance.timeOrigin };
   return identity;
 }
 

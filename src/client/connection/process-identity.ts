@@ -5,6 +5,8 @@ import type { Store } from "./store.ts";
 export interface ProcessIdentity {
   readonly host: string;
   readonly pid: number;
+  /** @internal When the process started. Containers can have the same host name and process ID. */
+  readonly timeOrigin?: number;
 }
 
 /**

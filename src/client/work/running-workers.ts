@@ -6,6 +6,7 @@
 import type { Clock } from "../../environment.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { SharedState } from "../session/shared-state.ts";
+import { checkEarlierClients, type Registry } from "./earlier-clients.ts";
 
 interface Drainable {
   drain(): Promise<void>;
@@ -21,6 +22,8 @@ export interface WorkerStart {
   readonly handler: (...args: never[]) => unknown;
   readonly consumer: { readonly closing: boolean };
   readonly replace: boolean | undefined;
+  /** Absent for topics and brokers. */
+  readonly registry?: Registry;
 }
 
 type Workers = Map<Drainable, WorkerStart>;
@@ -47,6 +50,8 @@ export function trackWorker<T extends Drainable>(worker: T, start: WorkerStart):
       );
     }
   }
+  if (start.replace === true && start.registry !== undefined)
+    checkEarlierClients(start.registry, start.source, start.consumer);
   workers.set(worker, start);
   retained.set(start.consumer, workers);
   if (justStarted.size === 0) void Promise.resolve().then(() => justStarted.clear());

@@ -72,6 +72,8 @@ const LIST: Spec<WorkerListOptions> = { ...is.CALL, kind: is.oneOf("task", "queu
 type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt" | "paused">> & {
   /** The newest format that the consumer can read. Absent before version 0.4. */
   readonly format?: number;
+  /** See `ProcessIdentity`. Absent before version 0.9. */
+  readonly timeOrigin?: number;
   /** A task worker's encoded settings. Absent before version 0.5. */
   readonly settings?: string | undefined;
   readonly unavailable?: StoredOutage | undefined;
@@ -203,10 +205,10 @@ export async function holderOf(
 /** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */
 export function decodeRegistration(kv: KeyValue | undefined): Registration {
   try {
-    const { host, pid, concurrency, startedAt, format, paused, settings, unavailable } = JSON.parse(
+    const { host, pid, concurrency, startedAt, format, timeOrigin, paused, settings, unavailable } = JSON.parse(
       textOf(kv?.value ?? "{}"),
     ) as Record<string, unknown>;
-    const numbers = Object.entries({ pid, concurrency, startedAt, format }).filter(
+    const numbers = Object.entries({ pid, concurrency, startedAt, format, timeOrigin }).filter(
       ([, value]) => typeof value === "number",
     );
     return {

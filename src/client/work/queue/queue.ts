@@ -42,6 +42,7 @@ import { needsSendSpan, tracedHandler, traceSend } from "../../telemetry/tracing
 import { batchSettings } from "../batches/options.ts";
 import { type MessageCapabilities, STORE_QUEUE } from "../capabilities.ts";
 import { withUsableDebounce } from "../debounce.ts";
+import type { Registry } from "../earlier-clients.ts";
 import { EncryptionMark } from "../encryption-mark.ts";
 import { mismatch } from "../errors.ts";
 import type { UnionHandler } from "../handler-argument.ts";
@@ -336,6 +337,11 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return this.#sender.sendBulk(messages, call);
   }
 
+  /** @internal */
+  get registry(): Registry {
+    return { sessions: this.#sessions, layout: this.layout };
+  }
+
   /** @internal Creates a consumer for a processor or a task worker. */
   consumerFor(claiming: ClaimOptions, options?: ConsumerOptions): Consumer<Out> {
     const { layout } = this;
@@ -385,6 +391,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       handler: handle,
       consumer,
       replace: options.replace,
+      registry: this.registry,
     });
   }
 
@@ -419,7 +426,14 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const consumer = this.consumerFor({ concurrency: capacity, batchCapacity: capacity }, pick(options, CONSUMER));
     const batching = { handle, settings, destination: this.#destination };
     const processor = new Processor<Out>(client, consumer, batching, { ...options, attempts });
-    return trackWorker(processor, { ...settings, client, handler: handle, consumer, replace: options.replace });
+    return trackWorker(processor, {
+      ...settings,
+      client,
+      handler: handle,
+      consumer,
+      replace: options.replace,
+      registry: this.registry,
+    });
   }
 
   /**

@@ -85,5 +85,13 @@ export function startWorker<Out>(
     options,
   );
   const [client, source] = [typeContext.store, describeNamed("task type", typeContext.type)];
-  return trackWorker(worker, { client, clock: client.clock, source, handler, consumer, replace: options.replace });
+  return trackWorker(worker, {
+    client,
+    clock: client.clock,
+    source,
+    handler,
+    consumer,
+    replace: options.replace,
+    registry: queue.registry,
+  });
 }

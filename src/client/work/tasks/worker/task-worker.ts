@@ -52,7 +52,7 @@ export interface TaskWorkerOptions {
   /**
    * Drains this client's earlier workers of the type, such as one that a hot reload left running; default false. Their
    * running tasks finish. Without it, a second worker causes a warning, unless both have the same handler function or
-   * were started without an `await` in between.
+   * were started without an `await` in between. A worker in another client of the process keeps running, with a warning.
    */
   readonly replace?: boolean;
   /**
