@@ -383,8 +383,8 @@ export type {
   WorkflowStepContext,
 } from "./client/work/tasks/steps/workflow-context.ts";
 export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
+export type { ErrorClass, ListedErrors } from "./client/work/tasks/store/error-catalog.ts";
 export type {
-  ErrorClass,
   KeepLatest,
   KeepMsByState,
   KeyLimits,

@@ -26,7 +26,7 @@ const trip = q.tasks.define(
       throw error;
     }
   },
-  { errors: [SoldOut], retry: { baseMs: 20 }, steps: { timeoutMs: 10_000 } },
+  { errors: { SoldOut }, retry: { baseMs: 20 }, steps: { timeoutMs: 10_000 } },
 );
 await using _worker = trip.start();
 

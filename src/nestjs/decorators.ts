@@ -9,13 +9,23 @@ import { QUEUE } from "../client/work/queue/queue.ts";
 import { checkSchedule } from "../client/work/schedules/check-schedule.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
-import type { BatchOptions, ProcessorOptions, ScheduleOptions, TaskWorkerOptions, When } from "../index.ts";
+import type {
+  BatchOptions,
+  ErrorClass,
+  ListedErrors,
+  ProcessorOptions,
+  ScheduleOptions,
+  TaskWorkerOptions,
+  When,
+} from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import type { QueueRegistration, TaskRegistration } from "./options.ts";
 
 /** Options of the worker and, unless `registerTask` lists the type, of the task type. */
-export interface ProcessTaskOptions extends TaskWorkerOptions, Omit<TaskRegistration, "name"> {
+export interface ProcessTaskOptions<Errors extends ListedErrors = readonly ErrorClass[]>
+  extends TaskWorkerOptions,
+    Omit<TaskRegistration<Errors>, "name"> {
   /** Makes the method a batch handler, with these options of `workBatch()`. */
   readonly batch?: BatchOptions;
 }
@@ -30,7 +40,7 @@ export interface ProcessQueueOptions extends ProcessorOptions, Omit<QueueRegistr
 export type ScheduledOptions = When & Omit<ScheduleOptions, keyof When | "task">;
 
 export type Declaration =
-  | { readonly kind: "task"; readonly name: string; readonly options: ProcessTaskOptions }
+  | { readonly kind: "task"; readonly name: string; readonly options: ProcessTaskOptions<ListedErrors> }
   | { readonly kind: "queue"; readonly name: string; readonly options: ProcessQueueOptions }
   | { readonly kind: "schedule"; readonly name: string; readonly options: ScheduledOptions };
 
@@ -40,7 +50,7 @@ const declared = new WeakMap<object, Map<string | symbol, readonly Declaration[]
  * Runs the method for each task of a type. It receives the input and a `RunningTask`, and returns the task's result.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
-export function ProcessTask(name: string, options?: ProcessTaskOptions): MethodDecorator {
+export function ProcessTask(name: string, options?: ProcessTaskOptions<ListedErrors>): MethodDecorator {
   is.nameOf("task")(name, "@ProcessTask", "name");
   options = checkOptions("@ProcessTask", options, { ...TASK, ...WORKER, batch: batchOption, [MISPLACED]: {} });
   return declaring("@ProcessTask", { kind: "task", name, options });

@@ -10,7 +10,7 @@ import type { DynamicModule, FactoryProvider, Provider, Type } from "@nestjs/com
 import { ModulesContainer } from "@nestjs/core";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
-import { connect, Quorate, type QuorateOptions, start } from "../index.ts";
+import { connect, type ListedErrors, Quorate, type QuorateOptions, start } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED, required } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { logOf } from "../shared/arguments/warning.ts";
@@ -58,7 +58,7 @@ export class QuorateModule {
   }
 
   /** Provides task types for `InjectTask` in the importing module. The options also apply to the types' handlers. */
-  static registerTask(...types: readonly (string | TaskRegistration)[]): QuorateDynamicModule {
+  static registerTask(...types: readonly (string | TaskRegistration<ListedErrors>)[]): QuorateDynamicModule {
     return featureModule("task", types, { ...TASK, [MISPLACED]: { concurrency: "set it in @ProcessTask()" } });
   }
 

@@ -3,6 +3,8 @@ import type {
   Codec,
   ConnectOptions,
   DefaultsVersion,
+  ErrorClass,
+  ListedErrors,
   Logger,
   QueueOptions,
   Quorate,
@@ -60,7 +62,7 @@ export interface QuorateModuleAsyncOptions {
 }
 
 /** A task type's name and its options of `q.tasks.type()`. */
-export interface TaskRegistration extends TaskOptions {
+export interface TaskRegistration<Errors extends ListedErrors = readonly ErrorClass[]> extends TaskOptions<Errors> {
   readonly name: string;
   readonly schema?: StandardSchema;
 }

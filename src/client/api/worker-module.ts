@@ -18,6 +18,7 @@ import type { BatchOptions } from "../work/batches/options.ts";
 import type { HandlerArgument } from "../work/handler-argument.ts";
 import type { TaskContext } from "../work/tasks/steps/attempt-context.ts";
 import type { RunningTask } from "../work/tasks/steps/workflow-context.ts";
+import type { ErrorClass, ListedErrors } from "../work/tasks/store/error-catalog.ts";
 import type { TaskOptions } from "../work/tasks/tasks.ts";
 import type { BatchContext } from "../work/tasks/worker/batch-task.ts";
 import type { TaskWorkerOptions } from "../work/tasks/worker/task-worker.ts";
@@ -31,7 +32,9 @@ export type AnyTaskHandler = {
 }["handler"];
 
 /** A task handler together with the task and worker options for its task type. */
-export interface TaskWork extends TaskOptions, TaskWorkerOptions {
+export interface TaskWork<Errors extends ListedErrors = readonly ErrorClass[]>
+  extends TaskOptions<Errors>,
+    TaskWorkerOptions {
   readonly handler: AnyTaskHandler;
   /** Validates each input before the handler runs. */
   readonly schema?: StandardSchema;
@@ -69,10 +72,10 @@ export type TaskModuleHandler = {
 }["handler"];
 
 /** The handlers of a `TaskModule`, keyed by the name of the task type, each alone or with its options. */
-export interface TaskModuleHandlers {
+export interface TaskModuleHandlers<Errors extends ListedErrors = readonly ErrorClass[]> {
   readonly [type: string]: // Every member mentions `batch`, so that its absence selects the types of the parameters.
     | (TaskModuleHandler & { readonly batch?: undefined })
-    | (Omit<TaskWork, "handler" | "batch"> &
+    | (Omit<TaskWork<Errors>, "handler" | "batch"> &
         (
           | { readonly handler: TaskModuleHandler; readonly batch?: undefined }
           | { readonly handler: (tasks: never, batch: BatchContext) => unknown; readonly batch: BatchOptions }
@@ -81,6 +84,9 @@ export interface TaskModuleHandlers {
 
 /**
  * The default export of a worker module: the handlers, or a function that creates them from the client. The function is
- * called before the worker claims any task. Each handler receives a `RunningTask`.
+ * called before the worker claims any task. Each handler receives a `RunningTask`. In `TaskModule<ListedErrors>`, the option
+ * `errors` may be an object.
  */
-export type TaskModule = TaskModuleHandlers | ((q: Quorate) => TaskModuleHandlers | Promise<TaskModuleHandlers>);
+export type TaskModule<Errors extends ListedErrors = readonly ErrorClass[]> =
+  | TaskModuleHandlers<Errors>
+  | ((q: Quorate) => TaskModuleHandlers<Errors> | Promise<TaskModuleHandlers<Errors>>);

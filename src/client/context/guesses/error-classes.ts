@@ -1,22 +1,25 @@
 /** Gives the copy of a stored error its application's class again, so that `instanceof` holds in a replay. */
 
-/** The part of a stored step that names the classes of its error. */
-interface Step {
-  readonly thrown?:
-    | object
-    | { readonly className: unknown; readonly subclasses?: readonly string[] | undefined }
-    | undefined;
+/** The part of a stored error that names its classes. */
+interface Copy {
+  readonly subclasses?: readonly string[] | undefined;
+  readonly stableNames?: readonly (readonly string[] | null)[] | undefined;
 }
 
-interface ErrorClass {
-  readonly name: string;
-  readonly prototype: object;
+interface Step {
+  readonly thrown?: { readonly value: unknown } | Copy | undefined;
+}
+
+/** The option `errors`. `at` is an index in the copy's `subclasses`. */
+interface Declared {
+  prototypeAt(copy: Copy, at: number): object | undefined;
+  trustsName(copy: Copy, at: number): boolean;
 }
 
 const MAX_SEEN = 256;
 
-export function subclassesOf({ thrown }: Step): readonly string[] {
-  return (thrown !== undefined && "className" in thrown && thrown.subclasses) || [];
+function copyIn({ thrown }: Step): Copy {
+  return thrown === undefined || "value" in thrown ? {} : thrown;
 }
 
 /** A copy lacks private fields and large properties, so the getters and methods of its class may throw. */
@@ -36,43 +39,37 @@ function worksOn(copy: unknown, prototype: object): boolean {
 
 /** The classes that one worker knows: those of the option `errors`, and those that its steps have thrown. */
 export class ErrorClasses {
-  readonly #declared: ReadonlyMap<string, object>;
+  readonly #declared: Declared;
   /** Undefined if several classes have the name. */
   readonly #seen = new Map<string, object | undefined>();
 
-  constructor(declared: readonly ErrorClass[]) {
-    this.#declared = new Map([DOMException, ...declared].map(({ name, prototype }) => [name, prototype]));
-  }
-
-  /** Returns the prototype of a class in the option `errors`. */
-  declared(name: string): object | undefined {
-    return this.#declared.get(name);
+  constructor(declared: Declared) {
+    this.#declared = declared;
   }
 
   remember(step: Step, thrown: unknown): void {
-    const [name] = subclassesOf(step);
+    const name = copyIn(step).subclasses?.[0];
     if (name === undefined || this.#seen.size >= MAX_SEEN) return;
     const prototype: object = Object.getPrototypeOf(thrown);
     this.#seen.set(name, !this.#seen.has(name) || this.#seen.get(name) === prototype ? prototype : undefined);
   }
 
-  restore(step: Step, copy: unknown): unknown {
-    for (const name of subclassesOf(step)) {
-      const prototype = this.#declared.get(name) ?? this.#seen.get(name);
+  /** Returns whether `error` has got its own class, and not an ancestor. */
+  restore(copy: Copy, error: object, guesses: boolean): boolean {
+    for (const [at, name] of copy.subclasses?.entries() ?? []) {
+      const seen = guesses && this.#declared.trustsName(copy, at) ? this.#seen.get(name) : undefined;
+      const prototype = this.#declared.prototypeAt(copy, at) ?? (seen && worksOn(error, seen) ? seen : undefined);
       if (prototype === undefined) continue;
-      if (this.#declared.has(name) || worksOn(copy, prototype)) return Object.setPrototypeOf(copy, prototype);
+      Object.setPrototypeOf(error, prototype);
+      return at === 0;
     }
-    return copy;
-  }
-
-  restoreDeclared(subclasses: readonly string[], copy: object): void {
-    const prototype = subclasses.map((name) => this.#declared.get(name)).find((each) => each !== undefined);
-    if (prototype !== undefined) Object.setPrototypeOf(copy, prototype);
+    return false;
   }
 
   /** Returns the name of the error's class if its copy may lack it. A handler may define a class in each run. */
   undeclared(step: Step): string | undefined {
-    const [name] = subclassesOf(step);
-    return name === undefined || this.#declared.has(name) ? undefined : name;
+    const copy = copyIn(step);
+    const name = copy.stableNames?.[0]?.[0] ?? copy.subclasses?.[0];
+    return name === undefined || this.#declared.prototypeAt(copy, 0) !== undefined ? undefined : name;
   }
 }

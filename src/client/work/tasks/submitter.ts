@@ -30,7 +30,7 @@ import { locationOf, TASK_HEADER } from "./state/format.ts";
 import { encodeLimitKey } from "./state/keys.ts";
 import type { Job, TaskReference } from "./state/record.ts";
 import { absentTask } from "./state/stage.ts";
-import { SUBMIT, type SubmitOptions, type TaskSubmission, type ValidatedTaskOptions } from "./store/options.ts";
+import { type AnyTaskOptions, SUBMIT, type SubmitOptions, type TaskSubmission } from "./store/options.ts";
 import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
 import { changeOf } from "./store/stored-task.ts";
 import { isKeyMissing } from "./store/task-cipher.ts";
@@ -65,12 +65,12 @@ export class Submitter<In, Out> {
   readonly settingsCheck: ProducerCheck | null;
   readonly #typeContext: TaskTypeContext;
   readonly #queue: Queue<Job>;
-  readonly #options: Partial<ValidatedTaskOptions>;
+  readonly #options: AnyTaskOptions;
   readonly #destination: Destination;
   readonly #orderedIds: OrderedIds;
   readonly #queueTimeouts: QueueTimeouts;
 
-  constructor(typeContext: TaskTypeContext, queue: Queue<Job>, options: Partial<ValidatedTaskOptions>) {
+  constructor(typeContext: TaskTypeContext, queue: Queue<Job>, options: AnyTaskOptions) {
     const { store, type } = typeContext;
     this.#typeContext = typeContext;
     this.settingsCheck = producerCheckOf(typeContext, options);

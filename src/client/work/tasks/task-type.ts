@@ -54,13 +54,8 @@ import type { TaskContext } from "./steps/attempt-context.ts";
 import type { ChildType } from "./steps/children.ts";
 import type { DurableContext } from "./steps/context.ts";
 import type { CompletionWatcher } from "./store/completion-watcher.ts";
-import {
-  type SubmitOptions,
-  TASK,
-  type TaskOptions,
-  type TaskSubmission,
-  type ValidatedTaskOptions,
-} from "./store/options.ts";
+import { ErrorCatalog } from "./store/error-catalog.ts";
+import { type AnyTaskOptions, type SubmitOptions, TASK, type TaskSubmission } from "./store/options.ts";
 import type { KeyOverride } from "./store/override-format.ts";
 import { ResultLeases } from "./store/result-leases.ts";
 import type { MessageSchemas } from "./store/schema.ts";
@@ -106,14 +101,14 @@ export class TaskType<In, Out, Parsed = In> {
   readonly name: string;
   readonly #queue: Queue<Job>;
   readonly #typeContext: TaskTypeContext;
-  readonly #options: Partial<ValidatedTaskOptions>;
+  readonly #options: AnyTaskOptions;
   readonly #submitter: Submitter<In, Out>;
 
   /**
    * @internal Use `q.tasks.type()`.
    * @throws QuorateError `INVALID_ARGUMENT`
    */
-  constructor(services: TaskServices, name: string, options: TaskOptions) {
+  constructor(services: TaskServices, name: string, options: AnyTaskOptions) {
     const { sessions, writers, completionWatcherFor, codecs, typeContexts } = services;
     const given = separateSchema(name, checkOptions("task type", options, TASK));
     options = withDefaults(given.defaults ?? services.defaults, "task", given);
@@ -141,6 +136,8 @@ export class TaskType<In, Out, Parsed = In> {
     const resultLeases = new ResultLeases({ type: name, store, keys, settings }, options);
     const messageSchemas = options.messages && new Map(Object.entries(options.messages));
     if (messageSchemas !== undefined) services.messageSchemas.set(name, messageSchemas);
+    const errors = new ErrorCatalog(name, store.clock, options.errors);
+    if (errors.hasStableNames) services.errorCatalogs.set(name, errors);
     this.#typeContext = {
       type: name,
       store,
@@ -151,6 +148,8 @@ export class TaskType<In, Out, Parsed = In> {
       perKey: options.perKey || undefined,
       messageSchemas,
       knownMessageSchemas: () => messageSchemas ?? services.messageSchemas.get(name),
+      errors,
+      namedErrorsOf: (type) => services.errorCatalogs.get(type),
       settings,
       resultLeases,
       completionWatcherFor,
@@ -240,7 +239,7 @@ export class TaskType<In, Out, Parsed = In> {
   }
 
   /** @internal */
-  static optionsOf<In, Out, Parsed>(type: TaskType<In, Out, Parsed>): Partial<ValidatedTaskOptions> {
+  static optionsOf<In, Out, Parsed>(type: TaskType<In, Out, Parsed>): AnyTaskOptions {
     return type.#options;
   }
 
@@ -453,5 +452,7 @@ export interface TaskServices {
   readonly typeContexts: Map<string, TaskTypeContext>;
   /** The latest option `messages` of each type. */
   readonly messageSchemas: Map<string, MessageSchemas>;
+  /** The latest option `errors` of each type that has stable names. */
+  readonly errorCatalogs: Map<string, ErrorCatalog>;
   readonly completionWatcherFor: (type: string) => CompletionWatcher;
 }

@@ -25,6 +25,7 @@ import { SharedState } from "../../session/shared-state.ts";
 import type { HandlerParameter, MockedHandler } from "./handler-parameter.ts";
 import type { Workflow } from "./replay/replayed-task.ts";
 import { CompletionWatcher } from "./store/completion-watcher.ts";
+import type { ListedErrors } from "./store/error-catalog.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./store/options.ts";
 import { TaskCipher } from "./store/task-cipher.ts";
 import {
@@ -54,7 +55,7 @@ export class TaskDefinition<In, Out, State = unknown, Parsed = In> extends TaskT
     services: TaskServices,
     name: string,
     handler: WorkflowHandler<Parsed, Out, State>,
-    options: TaskOptions,
+    options: TaskOptions<ListedErrors>,
   ) {
     super(services, name, options);
     this.#handler = handler;
@@ -108,6 +109,7 @@ export class Tasks {
       messageSchemas,
       defaults,
       typeContexts: new Map(),
+      errorCatalogs: new Map(),
     };
   }
 
@@ -126,14 +128,14 @@ export class Tasks {
   define<In, Out, State = unknown, Parsed = In, Use extends string = "call">(
     name: string,
     handler: HandlerParameter<NoInfer<Parsed>, Out, State, Use>,
-    options: ValidatedTaskOptions<In, Parsed>,
+    options: ValidatedTaskOptions<In, Parsed, ListedErrors>,
   ): TaskDefinition<In, Out, State, Parsed>;
   // `typeof define<In, Out, State, Parsed>` also instantiates this overload, so its fourth type parameter cannot be `Use`.
   /** Defines a task type and its handler. Use the same options in every client. */
   define<In, Out, State = unknown, Parsed = never, Use extends string = "call">(
     name: string,
     handler: HandlerParameter<In, Out, State, Use>,
-    options?: TaskOptions,
+    options?: TaskOptions<ListedErrors>,
   ): TaskDefinition<In, Out, State, [Parsed] extends [never] ? In : NoInfer<Parsed>>;
   /** The signature that stubs and mocks must match. */
   define<In, Out, State = unknown>(
@@ -144,17 +146,20 @@ export class Tasks {
   define<In, Out, State = unknown>(
     name: string,
     handler: WorkflowHandler<In, Out, State>,
-    options: TaskOptions = {},
+    options: TaskOptions<ListedErrors> = {},
   ): TaskDefinition<In, Out, State> {
     is.callback(handler, "tasks.define", "handler");
     return new TaskDefinition(this.#services, name, handler, options);
   }
 
   /** Returns a task type without a handler, whose input is validated and typed by `options.schema`. */
-  type<In, Out, Parsed = In>(name: string, options: ValidatedTaskOptions<In, Parsed>): TaskType<In, Out, Parsed>;
+  type<In, Out, Parsed = In>(
+    name: string,
+    options: ValidatedTaskOptions<In, Parsed, ListedErrors>,
+  ): TaskType<In, Out, Parsed>;
   /** Returns a task type without a handler, for submitting tasks and awaiting their results. */
-  type<In, Out>(name: string, options?: TaskOptions): TaskType<In, Out>;
-  type<In, Out>(name: string, options: TaskOptions = {}): TaskType<In, Out> {
+  type<In, Out>(name: string, options?: TaskOptions<ListedErrors>): TaskType<In, Out>;
+  type<In, Out>(name: string, options: TaskOptions<ListedErrors> = {}): TaskType<In, Out> {
     return new TaskType(this.#services, name, options);
   }
 

@@ -9,7 +9,7 @@ import { replayOptionsOf } from "../state/replay-options.ts";
 import type { StepData } from "../state/step-format.ts";
 import type { DryRun, StepRunnerParts } from "../steps/run-parts.ts";
 import type { TaskOutcome } from "../store/dependencies.ts";
-import type { ValidatedTaskOptions } from "../store/options.ts";
+import type { AnyTaskOptions } from "../store/options.ts";
 import { withResult } from "../store/outcome.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { Attempt, type Handler } from "../worker/attempt.ts";
@@ -22,7 +22,7 @@ import { ReadOnlyStore } from "./read-only-store.ts";
 /** The code under test. */
 export interface Workflow {
   readonly typeContext: TaskTypeContext;
-  readonly options: Partial<ValidatedTaskOptions>;
+  readonly options: AnyTaskOptions;
   readonly handler: Handler;
 }
 
@@ -67,7 +67,7 @@ export class ReplayedTask extends ClaimedTask {
 /** Has the parts that an attempt uses. The others claim and settle tasks. */
 function workerOf({ typeContext: given, options }: Workflow): TaskWorkerParts {
   const typeContext = { ...given, store: new ReadOnlyStore(given.store, null) };
-  const { attempts = 5, errors = [], schema } = options;
+  const { attempts = 5, schema } = options;
   const parts: Partial<TaskWorkerParts> = {
     typeContext,
     attempts,
@@ -75,7 +75,7 @@ function workerOf({ typeContext: given, options }: Workflow): TaskWorkerParts {
     steps: options.steps ?? {},
     retry: options.retry ?? {},
     replayOptions: replayOptionsOf(options),
-    errorClasses: new ErrorClasses(errors),
+    errorClasses: new ErrorClasses(typeContext.errors),
     overrides: new OverrideView(typeContext, {}),
     limits: { runMs: Number.POSITIVE_INFINITY, startMs: null, heartbeatMs: Number.POSITIVE_INFINITY },
     deadlineMs: Number.POSITIVE_INFINITY,

@@ -236,9 +236,17 @@ export interface ErrorCopy {
   readonly properties?: Readonly<Record<string, unknown>>;
   /** The names of the application's classes between the error and `className`, most derived first. */
   readonly subclasses?: readonly string[] | undefined;
+  /** For each of `subclasses`. Absent before 0.9, and unless the option `errors` is an object. */
+  readonly stableNames?: readonly StableNames[] | undefined;
   /** Absent before 0.5. */
   readonly details?: ObjectCopy;
 }
+
+/**
+ * The keys of a class in the option `errors`. An unlisted class has null, or no keys if its name could be mistaken for
+ * that of another class.
+ */
+export type StableNames = readonly string[] | null;
 
 export interface ObjectCopy {
   /** `hidden` is not enumerable, and `symbol` is a registered symbol. */

@@ -69,21 +69,20 @@ export class CopiedErrors {
   }
 
   #revive(stored: Step): { readonly error: unknown; readonly unlisted: readonly number[] } {
-    const { typeContext, errorClasses } = this.#parts;
+    const { typeContext } = this.#parts;
     // The handler may change its error before the step is written.
     const step: PlainStep = JSON.parse(JSON.stringify(typeContext.codec.cipher.readStep(stored)));
     const { error: texts = { name: "Error", message: "" }, thrown = {}, thrownCause, child } = step;
     const unlisted: number[] = [];
     if ("value" in thrown) return { error: thrown.value, unlisted };
-    const restoreClass = (error: Error, copy: Partial<ErrorCopy>): void => {
+    const restoreClass = (error: Error, copy: Partial<ErrorCopy>): boolean => {
       const { subclasses = [] } = copy;
-      const skipped = step.unlistedClasses?.[unlisted.length] ?? 0;
-      const prototypes = subclasses.map((name, at) => (at < skipped ? undefined : errorClasses.declared(name)));
-      const prototype = prototypes.find((each) => each !== undefined);
-      unlisted.push(prototype === undefined ? subclasses.length : prototypes.indexOf(prototype));
-      if (isZodCopy(copy)) restoreZodError(error, subclasses[0] ?? "", prototype);
-      else if (prototype !== undefined) Object.setPrototypeOf(error, prototype);
-      rememberCopy(error, copy);
+      const match = typeContext.errors.match(copy, step.unlistedClasses?.[unlisted.length]);
+      unlisted.push(match?.at ?? subclasses.length);
+      if (isZodCopy(copy)) restoreZodError(error, subclasses[0] ?? "", match?.prototype);
+      else if (match !== undefined) Object.setPrototypeOf(error, match.prototype);
+      rememberCopy(error, { copy, match });
+      return match?.at === 0;
     };
     let isBuilt = false;
     const report = (part: LostPart): void => void (isBuilt && this.#onLostRead(step, part));

@@ -5,15 +5,12 @@
  * The errors of HTTP and database clients reference requests and connections, which hold credentials. So plain data is copied
  * whole, and any other object only by the fields that describe a response.
  */
-import { errorCopies, isError, QuorateError } from "../../../../errors.ts";
-import { NonRetryableError } from "../../non-retryable.ts";
-import type { ErrorCopy, ObjectCopy, PlainStep, ValueCopy } from "../state/step-format.ts";
+import { errorCopies, isError } from "../../../../errors.ts";
+import { lineageOf } from "../state/error-lineage.ts";
+import type { ObjectCopy, PlainStep, ValueCopy } from "../state/step-format.ts";
 import { type TaskError, toTaskError } from "../state/task-error.ts";
-
-/** The classes that every worker has, apart from `QuorateError` and `AggregateError`. */
-export const CLASSES: ReadonlyMap<string, new (message: string) => Error> = new Map(
-  Object.entries({ NonRetryableError, TypeError, RangeError, SyntaxError, ReferenceError, URIError, EvalError }),
-);
+import type { ErrorCatalog } from "../store/error-catalog.ts";
+import { type CopySource, classesOf } from "./stored-classes.ts";
 
 /** The most characters of JSON for the plain properties of the thrown error, and for all else that it references. */
 const MAX_DATA_LENGTH = 4_096;
@@ -22,7 +19,6 @@ const MAX_DETAILS_LENGTH = 8_192;
 const MAX_LARGE_LENGTH = 65_536;
 const MAX_DEPTH = 6;
 const MAX_ELEMENTS = 8;
-const MAX_SUBCLASSES = 8;
 const MAX_LOST_NAMES_LENGTH = 512;
 const TEXTS = new Set(["name", "message", "stack"]);
 
@@ -43,10 +39,10 @@ const API_KEY_PARAMETER = /^((api[-_]?)?key|access_token|password)$/i;
 export type CopyExtent = "basic" | "full" | "large";
 
 /** What each revived error was made from, so that a copy of it names the classes that this worker lacks. */
-const sources = new WeakMap<object, Partial<ErrorCopy>>();
+const sources = new WeakMap<object, CopySource>();
 let copying = false;
 
-export function rememberCopy(error: Error, source: Partial<ErrorCopy>): void {
+export function rememberCopy(error: Error, source: CopySource): void {
   errorCopies.add(error);
   sources.set(error, source);
 }
@@ -56,10 +52,14 @@ export function isCopying(): boolean {
   return copying;
 }
 
-/** Returns the fields of a step that has thrown. Never throws. */
+/**
+ * Returns the fields of a step that has thrown. Never throws.
+ * @param listed the sources of stable names, in order of preference
+ */
 export function failureOf(
   thrown: unknown,
   extent: CopyExtent = "basic",
+  listed: readonly ErrorCatalog[] = [],
 ): Pick<PlainStep, "state" | "error" | "thrown"> {
   const failure = { state: "failed", error: toTaskError(thrown) } as const;
   const maxLength = maxValueLength(extent);
@@ -69,7 +69,7 @@ export function failureOf(
       return { ...failure, thrown: { value: asJson(thrown) } };
     }
     const object = typeof thrown === "object" && thrown !== null ? thrown : {};
-    return { ...failure, thrown: new Copier(extent).thrown(object, failure.error) };
+    return { ...failure, thrown: new Copier(extent, listed).thrown(object, failure.error) };
   } catch {
     // A getter or a proxy threw.
     return failure;
@@ -100,8 +100,10 @@ class Copier {
   readonly #maxNamesLength: number;
   readonly #isBasic: boolean;
   readonly #ancestors = new Set<object>();
+  readonly #listed: readonly ErrorCatalog[];
 
-  constructor(extent: CopyExtent) {
+  constructor(extent: CopyExtent, listed: readonly ErrorCatalog[]) {
+    this.#listed = listed;
     this.#maxLength = maxValueLength(extent);
     this.#freeLength = Math.max(this.#maxLength, MAX_DETAILS_LENGTH);
     this.#maxNamesLength = extent === "large" ? MAX_DATA_LENGTH : MAX_LOST_NAMES_LENGTH;
@@ -129,15 +131,15 @@ class Copier {
         kind === "own" && name !== "cause" && copy[0] === "object" && isData(name, Reflect.get(error, name));
       if (wasData && (freeLength -= JSON.stringify(dataOf(copy)).length) >= 0) properties[name] = dataOf(copy);
     }
-    return { ...classOf(error), properties, details };
+    return { ...classesOf(error, sources.get(error), this.#listed), properties, details };
   }
 
   #details(error: object, fields: readonly Field[]): ObjectCopy {
-    const source = sources.get(error);
+    const source = sources.get(error)?.copy;
     const members = [...(source?.details?.members ?? [])];
     const owners = [error];
     let at = error;
-    for (const _ of (source === undefined && classOf(error).subclasses) || []) {
+    for (const _ of (source === undefined && lineageOf(error).subclasses) || []) {
       at = Object.getPrototypeOf(at);
       owners.push(at);
       members.push(...Object.getOwnPropertyNames(at).filter((name) => name !== "constructor"));
@@ -203,7 +205,7 @@ class Copier {
 
   #error(error: Error): ValueCopy | null {
     const { name, message } = toTaskError(error);
-    const head = { ...classOf(error), name, message };
+    const head = { ...classesOf(error, sources.get(error), this.#listed), name, message };
     if (!this.#take(JSON.stringify(head).length)) return null;
     return ["error", { ...head, details: this.#details(error, errorFields(error, message)) }];
   }
@@ -289,20 +291,6 @@ function errorFields(error: object, storedMessage: string): Field[] {
     fields.push({ key: "message", value: message, isHidden: true, isAccessor: false });
   }
   return fields;
-}
-
-function classOf(error: object): { readonly className: string; readonly subclasses: readonly string[] | undefined } {
-  const source = sources.get(error);
-  if (source?.className !== undefined) return { className: source.className, subclasses: source.subclasses };
-  const classes = [...CLASSES, ["QuorateError", QuorateError], ["AggregateError", AggregateError]] as const;
-  const [className = "Error"] = classes.find(([, type]) => error instanceof type) ?? [];
-  const names: string[] = [];
-  for (let at = Object.getPrototypeOf(error); at !== null && !Array.isArray(error); at = Object.getPrototypeOf(at)) {
-    const name = String(at.constructor?.name);
-    const isBase = name === "Object" || name === className || at === QuorateError.prototype;
-    if (isBase || at === NonRetryableError.prototype || names.push(name) === MAX_SUBCLASSES) break;
-  }
-  return { className, subclasses: names.length === 0 ? undefined : names };
 }
 
 /**

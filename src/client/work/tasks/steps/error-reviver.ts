@@ -3,9 +3,10 @@
  * may then take another branch than it did with the original.
  */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { CLASSES } from "../state/error-lineage.ts";
 import type { ErrorCopy, ObjectCopy, ValueCopy } from "../state/step-format.ts";
 import type { TaskError } from "../state/task-error.ts";
-import { CLASSES, isWithheld } from "./error-copy.ts";
+import { isWithheld } from "./error-copy.ts";
 
 /** What a handler has read, such as `error.response.config`. With `className`, it is the class of that object. */
 export interface LostPart {
@@ -40,8 +41,8 @@ const PROBED = new Set<PropertyKey>([
   Symbol.iterator,
 ]);
 
-/** Gives a copy the class of the application that it should have, if any. */
-export type RestoreClass = (error: Error, copy: Partial<ErrorCopy>, path: string) => void;
+/** Gives a copy the class of the application that it should have, if any. Returns whether that is its own, and no ancestor. */
+export type RestoreClass = (error: Error, copy: Partial<ErrorCopy>, path: string) => boolean;
 
 export class Reviver {
   readonly #restoreClass: RestoreClass;
@@ -74,9 +75,11 @@ export class Reviver {
     for (const [name, value] of Object.entries(properties)) define(error, name, value, true);
     if (details !== undefined) this.#fill(path, error, details, { cause, errors });
     const base: object = Object.getPrototypeOf(error);
-    this.#restoreClass(error, copy, path);
+    const isRestored = this.#restoreClass(error, copy, path);
     this.#watchMembers(path, error, base);
-    const lostClass = subclasses[0] === Object.getPrototypeOf(error).constructor.name ? undefined : subclasses[0];
+    const stableNames = copy.stableNames?.[0] ?? null;
+    const hasName = stableNames === null && subclasses[0] === Object.getPrototypeOf(error).constructor.name;
+    const lostClass = isRestored || hasName ? undefined : (stableNames?.[0] ?? subclasses[0]);
     if (this.#hidesLost) inheritGetters(error, details?.lost ?? []);
     // Earlier releases do not record what they leave out.
     const unnamed = details === undefined ? "any" : details.unnamed;

@@ -299,7 +299,8 @@ export class StepResults {
     this.#onOutcome(call);
     // Many large errors must not use up the task's limit.
     const extent = this.copies === null ? "basic" : this.#bytes < MAX_STEP_BYTES / 8 ? "large" : "full";
-    const plain = { ...started, ...failureOf(thrown, extent), ...this.#finishTimes(started, call) };
+    const failure = failureOf(thrown, extent, [this.#parts.typeContext.errors]);
+    const plain = { ...started, ...failure, ...this.#finishTimes(started, call) };
     this.#parts.errorClasses.remember(plain, thrown);
     const step = this.#parts.typeContext.codec.cipher.storeStep(plain);
     return { ...step, finished: plain.finished, unlistedClasses: this.copies?.unlistedClassesOf(step) };

@@ -23,6 +23,7 @@ import { shutdownPolicy } from "../../option-rules.ts";
 import { SEND } from "../../queue/store/send-options.ts";
 import type { Join, TaskReference } from "../state/record.ts";
 import { dependencyList } from "./dependencies.ts";
+import { type ErrorClass, type ListedErrors, listedErrors } from "./error-catalog.ts";
 import { schemasByName } from "./schema.ts";
 import { STEP_DEFAULTS, type TaskStepDefaults } from "./step-defaults.ts";
 import { type UniqueOptions, uniqueOptions } from "./unique-options.ts";
@@ -69,9 +70,6 @@ export function admitsAtOnce({ concurrency, rate, fair }: KeyLimits): boolean {
   return concurrency === undefined && rate === undefined && fair !== true;
 }
 
-/** A class whose instances a step may throw. */
-export type ErrorClass = abstract new (...parameters: never[]) => object;
-
 const rateLimit = nested<NonNullable<KeyLimits["rate"]>>({
   limit: required(is.integer(1)),
   windowMs: required(period),
@@ -115,8 +113,8 @@ export interface KeepLatest {
 
 const keptCount = is.integer(0, 100_000);
 
-/** Retry, timeout and retention settings of a task type. */
-export interface TaskOptions {
+/** Retry, timeout and retention settings of a task type. In `TaskOptions<ListedErrors>`, `errors` may be an object. */
+export interface TaskOptions<Errors extends ListedErrors = readonly ErrorClass[]> {
   /** Replaces the client's `defaults` for this type. */
   readonly defaults?: DefaultsVersion;
   /**
@@ -144,9 +142,13 @@ export interface TaskOptions {
   readonly deadlineMs?: number;
   /**
    * The application's error classes that the handler tests with `instanceof` after a step. A replay gets a copy of a
-   * stored error, which has its class only if the worker knows that. Classes are matched by name.
+   * stored error, which has its class only if the worker knows that.
+   *
+   * Give an object, such as `{ CardDeclined, OpenAIRateLimit: OpenAI.RateLimitError }`. Its keys are stored, so they must
+   * stay the same across deploys. The classes of a list are matched by their own names, which a minifier changes.
+   * A variable with the object has the type `TaskOptions<ListedErrors>`.
    */
-  readonly errors?: readonly ErrorClass[];
+  readonly errors?: Errors;
   /**
    * What a replay does when it leaves its stored steps, as after a deploy without `task.patched()`.
    * - `"warn"` (default): it continues, and the worker warns with `QUORATE_CHANGED_PATH`.
@@ -219,7 +221,8 @@ export interface TaskOptions {
 }
 
 /** Settings of a task type whose input is validated. */
-export interface ValidatedTaskOptions<In = unknown, Parsed = In> extends TaskOptions {
+export interface ValidatedTaskOptions<In = unknown, Parsed = In, Errors extends ListedErrors = readonly ErrorClass[]>
+  extends TaskOptions<Errors> {
   /**
    * Validates the input in `submit` and again in the worker. The handler receives the schema's output, which stays the
    * same from the first step on. With a codec, it
@@ -228,9 +231,12 @@ export interface ValidatedTaskOptions<In = unknown, Parsed = In> extends TaskOpt
   readonly schema: StandardSchema<In, Parsed>;
 }
 
+/** The options of any task type. */
+export type AnyTaskOptions = Partial<ValidatedTaskOptions<unknown, unknown, ListedErrors>>;
+
 const RATE_ADVICE = "use perKey.rate for the tasks that share a key, or perType.rate for all tasks";
 
-export const TASK: Spec<ValidatedTaskOptions> = {
+export const TASK: Spec<ValidatedTaskOptions<unknown, unknown, ListedErrors>> = {
   schema: standardSchema,
   messages: addedLater(ignoringFalsy(schemasByName)),
   attempts: is.countLimit,
@@ -240,7 +246,7 @@ export const TASK: Spec<ValidatedTaskOptions> = {
   steps: addedLater(nested(STEP_DEFAULTS)),
   runMs: is.positiveLimit,
   deadlineMs: addedLater(is.orInfinity(period)),
-  errors: addedLater(is.arrayOf(is.callback)),
+  errors: addedLater(listedErrors),
   onChangedPath: addedLater(is.oneOf("warn", "wait", "hold")),
   defaults: addedLater(defaultsVersion),
   stepErrors: addedLater(is.oneOf("original", "copy")),

@@ -8,7 +8,7 @@
 
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { SharedState } from "../../../session/shared-state.ts";
-import type { TaskOptions } from "./options.ts";
+import type { AnyTaskOptions } from "./options.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 import { decodeSettings, differingOptions, givenSettings, type Settings, settingText } from "./type-settings.ts";
 import { readWorkerSettings, warnDifference } from "./worker-settings.ts";
@@ -95,7 +95,7 @@ export class ProducerCheck {
 const shared = new SharedState<ProducerCheck>();
 
 /** Returns the check that all of a client's handles with these settings share, or null if the options name none. */
-export function producerCheckOf(typeContext: TaskTypeContext, options: TaskOptions): ProducerCheck | null {
+export function producerCheckOf(typeContext: TaskTypeContext, options: AnyTaskOptions): ProducerCheck | null {
   if (Object.keys(options).length === 0) return null;
   const given = givenSettings(options);
   if (Object.keys(given).length === 0) return null;

@@ -36,7 +36,7 @@ import { encryptionOf, keyIdOf, notEncrypted } from "../../../kv/encryption.ts";
 import { MAX_PAYLOAD_BYTES } from "../../chunks.ts";
 import { notStoredHead } from "../state/large-value.ts";
 import { encodeJson, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
-import type { ValidatedTaskOptions } from "./options.ts";
+import type { AnyTaskOptions } from "./options.ts";
 import { TaskCipher } from "./task-cipher.ts";
 import {
   BYTES,
@@ -76,7 +76,7 @@ export type CodecsByType = Map<string, Codec<unknown>>;
  * Moves the schema of `json(schema)` or `structured(schema)` to the `schema` option. The schema describes the input, so it
  * must not refuse results, checkpoints and progress, which the codec also encodes.
  */
-export function separateSchema(type: string, options: Partial<ValidatedTaskOptions>): Partial<ValidatedTaskOptions> {
+export function separateSchema(type: string, options: AnyTaskOptions): AnyTaskOptions {
   const { codec, ...others } = options;
   const parts = codec === undefined ? undefined : partsOf(codec);
   if (parts === undefined) return options;

@@ -8,6 +8,7 @@ import type { TaskKeys } from "../state/keys.ts";
 import type { Job } from "../state/record.ts";
 import type { Task } from "../state/stage.ts";
 import type { CompletionWatcher } from "./completion-watcher.ts";
+import type { ErrorCatalog } from "./error-catalog.ts";
 import type { KeyLimits, SubmitOptions } from "./options.ts";
 import type { ResultLeases } from "./result-leases.ts";
 import type { MessageSchemas } from "./schema.ts";
@@ -27,6 +28,9 @@ export interface TaskTypeContext {
   readonly messageSchemas: MessageSchemas | undefined;
   /** For senders: `messageSchemas`, or else those that this client has last given the type. */
   readonly knownMessageSchemas: () => MessageSchemas | undefined;
+  readonly errors: ErrorCatalog;
+  /** Returns the option `errors` of any task type, if this client has given it stable names. */
+  readonly namedErrorsOf: (type: string) => ErrorCatalog | undefined;
   readonly settings: StoredSettings;
   /** The leases that retain the outcomes of finished tasks for `keepMs`. */
   readonly resultLeases: ResultLeases;

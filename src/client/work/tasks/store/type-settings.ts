@@ -9,7 +9,7 @@
 import { MAX_PERIOD_MS } from "../../../../shared/arguments/times.ts";
 import type { Encryption } from "../../../kv/encryption.ts";
 import { stageOf } from "../../queue/store/rollout.ts";
-import type { KeepMsByState, TaskOptions } from "./options.ts";
+import type { AnyTaskOptions, KeepMsByState } from "./options.ts";
 
 const VERSION = 1;
 export const DEFAULT_KEEP_MS = 86_400_000;
@@ -65,7 +65,7 @@ export const DEFAULT_SETTINGS: Settings = {
 const OPTIONS = Object.keys(DEFAULT_SETTINGS);
 
 /** Returns the settings that `options` name. A retry function gives all three parts of `retry` the value "function". */
-export function givenSettings(options: TaskOptions): Settings {
+export function givenSettings(options: AnyTaskOptions): Settings {
   const given: Record<string, SettingValue> = {};
   for (const option of OPTIONS) {
     let value: unknown = options;
@@ -80,7 +80,7 @@ export function givenSettings(options: TaskOptions): Settings {
   return given;
 }
 
-export function workerSettings(options: TaskOptions, encryption: Encryption | undefined): Settings {
+export function workerSettings(options: AnyTaskOptions, encryption: Encryption | undefined): Settings {
   const given = givenSettings(options);
   return {
     ...DEFAULT_SETTINGS,

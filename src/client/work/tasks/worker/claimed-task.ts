@@ -439,7 +439,8 @@ export class ClaimedTask {
     if (errors.at(-1)?.attempt === attempt) return;
     const error = this.#typeContext.codec.cipher.storeError(toTaskError(thrown));
     this.#history.errors = withFailure(errors, { attempt, startedAt, failedAt, error });
-    if (this.delivery.value.parent !== undefined) this.#failure = childFailureOf(this.#parts, thrown);
+    const { parent } = this.delivery.value;
+    if (parent !== undefined) this.#failure = childFailureOf(this.#parts, parent.type, thrown);
   }
 
   /** Discards the history. Used when the store rejects a write that includes it. */

@@ -10,7 +10,7 @@ import { typeLimitOf } from "../limits/type-limit.ts";
 import { UsageView } from "../limits/usage-view.ts";
 import type { Job } from "../state/record.ts";
 import { replayOptionsOf } from "../state/replay-options.ts";
-import type { ValidatedTaskOptions } from "../store/options.ts";
+import type { AnyTaskOptions } from "../store/options.ts";
 import { encodeSettings, workerSettings } from "../store/type-settings.ts";
 import type { Handler } from "./attempt.ts";
 import { untracedStateCheck } from "./saved-state.ts";
@@ -19,7 +19,7 @@ import type { TaskWorkerParts } from "./worker-parts.ts";
 
 interface WorkedType extends Pick<TaskWorkerParts, "typeContext" | "storeInput"> {
   readonly queue: Queue<Job>;
-  readonly typeOptions: Partial<ValidatedTaskOptions>;
+  readonly typeOptions: AnyTaskOptions;
 }
 
 export function startWorker<Out>(
@@ -31,7 +31,7 @@ export function startWorker<Out>(
   const { sharedStarts = false, concurrency = 1, onShutdown } = options;
   const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = typeOptions;
   const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = typeOptions;
-  const { schema, deadlineMs = Number.POSITIVE_INFINITY, errors = [] } = typeOptions;
+  const { schema, deadlineMs = Number.POSITIVE_INFINITY } = typeOptions;
   typeContext.store.databaseServer?.inbox?.define(typeContext.type, typeOptions.maxLength, perKey.maxLength);
   const own = workerSettings(
     { ...typeOptions, ...(onShutdown && { onShutdown }) },
@@ -76,7 +76,7 @@ export function startWorker<Out>(
       deadlineMs,
       keepLatest: typeOptions.keepLatest,
       schema,
-      errorClasses: new ErrorClasses(errors),
+      errorClasses: new ErrorClasses(typeContext.errors),
       replayOptions: replayOptionsOf(typeOptions),
       onChangedPath: typeOptions.onChangedPath ?? "warn",
       storeInput,

@@ -16,10 +16,8 @@ export function errorOf(
   if (thrown !== undefined && "value" in thrown) return thrown.value;
   let isBuilt = false;
   const report = (part: LostPart): void => void (isBuilt && onLostRead(part));
-  const restoreClass: RestoreClass = (target, { subclasses = [] }, path) => {
-    if (guessesClass && path === "error") classes.restore(step, target);
-    else classes.restoreDeclared(subclasses, target);
-  };
+  const restoreClass: RestoreClass = (target, stored, path) =>
+    classes.restore(stored, target, guessesClass && path === "error");
   // The first run gets the same copy of a child's error.
   const copy = new Reviver(restoreClass, report, child === undefined).error("error", error, thrown ?? {});
   isBuilt = true;
