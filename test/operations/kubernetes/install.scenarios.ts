@@ -20,10 +20,9 @@ scenario("a rolling restart with TLS loses no write and no lock", async ({ k8s, 
   await k8s.install(parse(blocksOf("TLS", "yaml")[0]));
   await startLoad({ tls: true });
   const before = await k8s.members();
-  await k8s.kubectl("rollout", "restart", "statefulset/quorate");
-  await k8s.rolledOut();
+  await k8s.shell(blocksOf("Upgrades and restarts")[0]);
   for (const [index, { metadata }] of (await k8s.members()).entries()) {
     assert.notEqual(metadata.uid, before[index].metadata.uid, `${metadata.name} was not replaced`);
   }
-  await k8s.exec("quorate-0", "endpoint", "health");
+  await k8s.exec("quorate-0", "endpoint", "health", "--cluster");
 });
