@@ -80,6 +80,8 @@ for (const stepErrors of ["copy", "original"]) {
     assert.deepEqual([plain.classes, plain.warnings], [[1], []]);
     assert.deepEqual((await swap(new (named("s", before.Declined))())).classes, [0]);
     assert.deepEqual((await swap(new (named("s"))())).classes, []);
+    const large = { Declined: named("aBc") };
+    assert.deepEqual((await replay(new (named("aBc"))(), before, large, [large.Declined])).classes, []);
     const cause = new before.SoldOut();
     assert.deepEqual((await swap(new Error("", { cause }), { read: (error) => error.cause })).classes, [1]);
     assert.deepEqual((await swap(new AggregateError([cause]), { read: (error) => error.errors[0] })).classes, [1]);

@@ -113,7 +113,7 @@ export class UntakenRuns {
   ): Promise<WaitCause | null> {
     if (!(await isUntaken(task, ctx))) return null;
     const names = Array.from(schedules, (name) => JSON.stringify(name)).join(", ");
-    const problem = `no worker has taken task ${JSON.stringify(task.id)}. This scheduler submits the runs of ${names}`;
+    const problem = `the tasks of ${schedules.size === 1 ? "schedule" : "the schedules"} ${names} are waiting`;
     const served = { store: this.#store, layout: layoutOf(task.type) };
     const cause = await unservedCause(served, `task type ${JSON.stringify(task.type)}`, problem, ctx);
     // Workers that are paused or unavailable still have the code.

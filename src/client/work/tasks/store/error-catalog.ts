@@ -24,7 +24,6 @@ export type ListedErrors = readonly ErrorClass[] | Readonly<Record<string, Error
 
 /** A class may have more keys, by which it is only read. */
 const MAX_STORED_NAMES = 4;
-const MAX_MINIFIED_LENGTH = 2;
 const EXAMPLE = "errors: { CardDeclined, OpenAIRateLimit: OpenAI.RateLimitError }";
 
 export const listedErrors: Rule = <T>(value: T, call: string, name: string): T => {
@@ -70,7 +69,7 @@ export class ErrorCatalog {
     let keys = this.keysOf(prototype);
     // A class may have its own `instanceof`, as those of Zod 4 do.
     if (keys.length === 0) keys = this.keysOf(namesakes.find((type) => isInstance(error, type))?.prototype);
-    const isMisleading = namesakes.length > 0 || this.#byKey.has(name) || isMinified(name);
+    const isMisleading = namesakes.length > 0 || this.#byKey.has(name) || mayBeMinified(name);
     return keys.length > 0 || isMisleading ? keys : null;
   }
 
@@ -104,7 +103,7 @@ export class ErrorCatalog {
   /** Whether `copy.subclasses[at]` may be looked up by that name. */
   trustsName({ subclasses = [], stableNames }: Partial<ErrorCopy>, at: number): boolean {
     if ((stableNames?.[at] ?? null) === null) return true;
-    return !this.hasStableNames && !isMinified(subclasses[at] ?? "");
+    return !this.hasStableNames && !mayBeMinified(subclasses[at] ?? "");
   }
 
   /** A build that is minified since the error was stored has the class's former name only as its key. */
@@ -162,7 +161,12 @@ export class ErrorCatalog {
 }
 
 function isMinified(name: string): boolean {
-  return name.length <= MAX_MINIFIED_LENGTH;
+  return name.length <= 2;
+}
+
+/** A large bundle runs out of shorter names. A person may choose such a name too, so it causes no warning. */
+function mayBeMinified(name: string): boolean {
+  return name.length <= 3;
 }
 
 function isClass(value: unknown): value is ErrorClass {
