@@ -35,6 +35,9 @@ const NOTICE_MS = 61_000;
 const WAITING_CONCURRENCY = 256;
 const VARIED_SHIFT_MS = 61_001;
 
+/** By task type. A run throws the first run's errors again, whose classes `define` may since have created anew. */
+const errorKeys = new Map<string, WeakMap<object, readonly string[]>>();
+
 type Task = TaskDetails<unknown> & { readonly id: string; readonly type: string };
 
 export interface Ending<Out> {
@@ -213,6 +216,9 @@ export class WorkflowRun<In, Out> {
       const traced = this.#trace.wrap(worker, name, watched, options?.perKey !== undefined);
       const concurrency = this.#trace.plan.replays === "never" ? WAITING_CONCURRENCY : CONCURRENCY;
       const type = define(name, traced, options);
+      const keys = errorKeys.get(name) ?? new WeakMap();
+      errorKeys.set(name, keys);
+      type.childType.typeContext.errors.shareKeys(keys);
       const work = type.work.bind(type);
       const start = (): void => void work(traced, { concurrency, replace: true }).on("failed", () => undefined);
       worker.starts.push(start);

@@ -51,6 +51,7 @@ export class ErrorCatalog {
   readonly #clock: Clock;
   readonly #byKey: ReadonlyMap<string, ErrorClass>;
   readonly #byName: ReadonlyMap<string, readonly ErrorClass[]>;
+  #keysByPrototype = new WeakMap<object, readonly string[]>();
 
   constructor(type: string, clock: Clock, errors: ListedErrors = []) {
     this.#type = type;
@@ -59,7 +60,18 @@ export class ErrorCatalog {
     this.#byKey = new Map(this.hasStableNames ? Object.entries(errors) : []);
     const classes = new Set<ErrorClass>(Object.values(errors));
     this.#byName = Map.groupBy(classes, ({ name }) => String(name));
-    if (!this.hasStableNames) this.#checkList();
+    if (this.hasStableNames) this.shareKeys(this.#keysByPrototype);
+    else this.#checkList();
+  }
+
+  /** Adds this catalog's keys to `shared`, and from now on names errors by it. */
+  shareKeys(shared: WeakMap<object, readonly string[]>): void {
+    for (const [prototype, entries] of Map.groupBy(this.#byKey, ([, type]) => type.prototype as object))
+      shared.set(
+        prototype,
+        entries.slice(0, MAX_STORED_NAMES).map(([key]) => key),
+      );
+    if (this.hasStableNames) this.#keysByPrototype = shared;
   }
 
   /** Returns what to store for one of the classes of `error`. */
@@ -73,9 +85,8 @@ export class ErrorCatalog {
     return keys.length > 0 || isMisleading ? keys : null;
   }
 
-  keysOf(prototype: object | undefined): string[] {
-    const keys = [...this.#byKey].flatMap(([key, type]) => (type.prototype === prototype ? [key] : []));
-    return keys.slice(0, MAX_STORED_NAMES);
+  keysOf(prototype: object | undefined): readonly string[] {
+    return (prototype && this.#keysByPrototype.get(prototype)) ?? [];
   }
 
   /** Returns the most derived class of a copy that is listed, ignoring its first `skipped` classes. */
