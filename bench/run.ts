@@ -16,6 +16,8 @@ const programs = [
   "postgres",
   "steps",
   "workflows",
+  "scale-out",
+  "instances",
   "replica",
   "regions",
   "move",

@@ -18,3 +18,9 @@ export function table(rows: readonly (readonly string[])[]): string {
 export function formatNumber(value: number): string {
   return value >= 100 ? Math.round(value).toLocaleString("en-US") : value.toFixed(2);
 }
+
+/** Formats rows as a Markdown table, whose header is the first row. All columns but the first are right-aligned. */
+export function markdownTable([header = [], ...rows]: readonly (readonly string[])[]): string {
+  const rule = header.map((_, column) => (column === 0 ? "---" : "---:"));
+  return [header, rule, ...rows].map((cells) => `| ${cells.join(" | ")} |`).join("\n");
+}
