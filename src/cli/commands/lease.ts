@@ -1,9 +1,7 @@
 /** Implements the `quorate lease` subcommands: `grant`, `revoke`, `keep-alive`, `timetolive` and `list`. */
 import { type Command, InvalidArgumentError } from "commander";
-import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, type ClientContext, withClient } from "../client-options.ts";
-import { callError } from "../failure.ts";
 import { base64, headerJson, type JsonObject } from "../format/json.ts";
 import { hexEscaped } from "../format/plain.ts";
 import { printable, table } from "../format/table.ts";
@@ -149,10 +147,11 @@ function addKeepAlive(lease: Command, terminal: Terminal): void {
     .summary("renew a lease periodically")
     .argument("<id>", "lease ID (hexadecimal)", parseLeaseId)
     .option("--once", "renew once and exit");
-  setHelp(command, "Renew a lease every third of its TTL, until Ctrl-C or until it is revoked or expires.", [
-    "quorate lease keep-alive 694d8a1c0b2e5f01",
-    "quorate lease keep-alive 694d8a1c0b2e5f01 --once",
-  ]);
+  setHelp(
+    command,
+    "Renew a lease every third of its TTL, until Ctrl-C or until it is revoked or expires. A failed renewal is retried until the TTL has passed.",
+    ["quorate lease keep-alive 694d8a1c0b2e5f01", "quorate lease keep-alive 694d8a1c0b2e5f01 --once"],
+  );
   addClientOptions(command).action(async (id: bigint, options: { readonly once?: boolean }) => {
     if (options.once !== true) terminal.becomeService?.();
     await withClient(terminal, command, (context) => keepAlive(context, id, options.once === true));
@@ -160,17 +159,13 @@ function addKeepAlive(lease: Command, terminal: Terminal): void {
 }
 
 async function keepAlive(context: ClientContext, id: bigint, once: boolean): Promise<void> {
-  const { leaseKeepAlive } = await import("../../shared/wire/methods.ts");
-  for (;;) {
-    const reply = await context.client.exchange(leaseKeepAlive, { ID: id });
-    if (reply.TTL <= 0n) throw callError(`lease ${formatLeaseId(id)} expired or revoked`);
+  const { renewals } = await import("./lease-renewal.ts");
+  for await (const reply of renewals(context.client, id, `lease ${formatLeaseId(id)}`, context.terminal)) {
     context.print({
       plain: () => `lease ${formatLeaseId(id)} keepalived with TTL(${reply.TTL})\n`,
       table: () => table(["LEASE", "TTL"], [[formatLeaseId(id), String(reply.TTL)]]),
       json: () => ({ ...flatHeader(reply.header), ID: reply.ID, TTL: reply.TTL }),
     });
     if (once) return;
-    const pauseMs = Math.min(MAX_TIMER_MS, Math.max(500, (Number(reply.TTL) * 1000) / 3));
-    await new Promise((resolve) => setTimeout(resolve, pauseMs));
   }
 }
