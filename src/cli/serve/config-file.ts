@@ -19,6 +19,7 @@ import {
 import { readTextFile } from "../../shared/node/text-reader.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { settingName } from "./flags.ts";
+import { findJsonComment, hiddenSettingWarning, withoutJsonComments } from "./json-comments.ts";
 
 /** The maximum size of the file, and of its values after alias expansion. It bounds the parser's time and memory. */
 const MAX_BYTES = 64 * 1024;
@@ -134,24 +135,35 @@ export function parseConfigFile(
     });
     return [...merged, ...entries];
   };
-  return [...(comment === null ? [] : [comment]), ...entriesOf(contents, ""), ...rest];
+  const entries = [...entriesOf(contents, ""), ...rest];
+  if (comment === null) return entries;
+  const warning = `${comment.warning}, or the next setting may be ignored`;
+  return [
+    { name: "", value: "", line: comment.line, warning },
+    ...hiddenSettings(path, text, entries, isKnown),
+    ...entries,
+  ];
 }
 
-/** Finds the first JavaScript comment in JSON. YAML either rejects it, or reads it as part of a name or value. */
-function findJsonComment(text: string): Required<FileEntry> | null {
-  if (!/^\s*(?:\{|\/[/*])/.test(text)) return null;
-  for (const [at, line] of text.split(/\r\n?|\n/).entries()) {
-    const unquoted = line.replace(/"(?:[^"\\]|\\.)*"?|'[^']*'?|#.*|:\/\/\S*/g, "");
-    const [marker] = /\/[/*]/.exec(unquoted) ?? [];
-    if (marker !== undefined)
-      return {
-        name: "",
-        value: "",
-        line: at + 1,
-        warning: `${marker} does not start a comment in JSON or YAML: use #`,
-      };
+/** Returns the settings that the file would also have if JSON had comments. */
+function hiddenSettings(
+  path: string,
+  text: string,
+  read: FileEntry[],
+  isKnown: (name: string) => boolean,
+): FileEntry[] {
+  const stripped = withoutJsonComments(text);
+  if (findJsonComment(stripped) !== null) return [];
+  const keyOf = ({ name, line }: FileEntry): string => `${line} ${name}`;
+  const applied = new Set(read.map(keyOf));
+  try {
+    return parseConfigFile(path, stripped, isKnown)
+      .filter((entry) => isKnown(entry.name) && !applied.has(keyOf(entry)))
+      .map(({ name, value, line }) => ({ name: "", value: "", line, warning: hiddenSettingWarning(name, value) }));
+  } catch {
+    // A hidden setting is invalid. That must not stop the member, and the warning about its unknown key remains.
+    return [];
   }
-  return null;
 }
 
 /** Returns the message for a YAML error in `line`. Uses a clearer one where the parser's message hides the cause. */

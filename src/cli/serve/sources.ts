@@ -2,8 +2,9 @@
 
 import { hasKeyText } from "../../shared/arguments/secret-text.ts";
 import { clientVariables } from "../client-settings.ts";
+import { closestName } from "./closest-name.ts";
 import type { FileEntry } from "./config-file.ts";
-import { CONFIG_FILE_FLAG, flags, settingName, variableOf } from "./flags.ts";
+import { CONFIG_FILE_FLAG, settingName, variableOf } from "./flags.ts";
 import { failFast, type Report } from "./report.ts";
 
 /** The unparsed text of a setting, and its origin. */
@@ -75,8 +76,7 @@ export function fileSettings(
     // After a comment in JSON, the key contains the next setting, whose value may be a secret.
     const source = `${prefix}${line}: ${key.replace(/:.+/s, ":…")}`;
     const name = settingName(key);
-    if (warning !== undefined)
-      report.notify("warn", `${prefix}${line}: ${warning}, or the next setting may be ignored`);
+    if (warning !== undefined) report.notify("warn", `${prefix}${line}: ${warning}`);
     else if (name === undefined) report.notify("warn", `${source} is unknown and ignored: ${suggestName(key)}`);
     else setLast(settings, name, { text: value, source, inFile: true, forEtcd }, report);
   }
@@ -124,26 +124,4 @@ export function isServiceLink(variable: string): boolean {
 function suggestName(name: string): string {
   const meant = closestName(name);
   return meant === undefined ? "see quorate serve --help for all settings" : `did you mean ${meant}?`;
-}
-
-function closestName(name: string): string | undefined {
-  const known = flags.map((flag) => flag.name).filter((candidate) => name.length <= 2 * candidate.length);
-  const best = known
-    .map((candidate) => ({ candidate, distance: editDistance(name, candidate) }))
-    .sort((a, b) => a.distance - b.distance)[0];
-  const close = best !== undefined && best.distance <= Math.max(2, name.length / 4);
-  return close ? best.candidate : undefined;
-}
-
-function editDistance(a: string, b: string): number {
-  let row = Array.from({ length: b.length + 1 }, (_, index) => index);
-  for (let i = 1; i <= a.length; i++) {
-    const next = [i];
-    for (let j = 1; j <= b.length; j++) {
-      const substituted = (row[j - 1] ?? 0) + (a[i - 1] === b[j - 1] ? 0 : 1);
-      next.push(Math.min(substituted, (row[j] ?? 0) + 1, (next[j - 1] ?? 0) + 1));
-    }
-    row = next;
-  }
-  return row[b.length] ?? 0;
 }
