@@ -86,7 +86,8 @@ async function handleCommanderError(
   if (error.code === "commander.help") return ExitCode.usage;
   const path = findSubcommandPath(args, program);
   const help = ["quorate", ...path.map((command) => command.name()), "--help"].join(" ");
-  const message = hideValues(error.message, args)
+  const longFlags = [program, ...path].flatMap(({ options }) => options.flatMap(({ long }) => long ?? []));
+  const message = hideValues(error.message, args, [...longFlags, "--help"])
     .replace(/^error: /, "")
     .replace(/\s*\n\s*/g, " ")
     .replace(/[a-z][a-z0-9+]{0,30}:\/\/\S*[^\s']/gi, (url) => redactUrl(url));

@@ -1,6 +1,7 @@
 /** Parses the command line of `serve`, in the syntax of Go's `flag` package. */
 
 import { HIDDEN_KEY, hasKeyText, hideValues } from "../../shared/arguments/secret-text.ts";
+import { closestName } from "./closest-name.ts";
 import { CONFIG_FILE_FLAG, flagNamed, settingName } from "./flags.ts";
 import { goBoolean } from "./go-values.ts";
 
@@ -39,10 +40,16 @@ export function parseCommandLine(words: readonly string[]): CommandLine {
     } else {
       const value = inline ?? takeValue(name, rest);
       if (value === undefined) problems.push(`${word}: argument missing; use ${word} VALUE`);
-      else flags.push([name, value]);
+      else flags.push([isShortWithValue(word, name) ? `${name[0]}…` : name, value]);
     }
   }
   return { flags, switches, operands, problems };
+}
+
+/** Whether an unknown flag may be one letter with an attached value, as in `-pSECRET`, whose value must not be shown. */
+function isShortWithValue(word: string, name: string): boolean {
+  if (word.startsWith("--") || name.length === 1 || name === CONFIG_FILE_FLAG) return false;
+  return (settingName(name) ?? closestName(name)) === undefined;
 }
 
 function takeValue(name: string, rest: string[]): string | undefined {

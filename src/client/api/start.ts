@@ -6,6 +6,7 @@ import { dataDirOf, type EmbeddedMemberOptions, memberOptions } from "../../serv
 import { START_STORE, type StartStoreOptions, startStore } from "../../server/member/thread/start-store.ts";
 import { checkOptions, pick, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { throwWithoutKeyText } from "../../shared/arguments/secret-text.ts";
 import { storeFilesIn } from "./local-files.ts";
 import { QUORATE, Quorate, type QuorateOptions } from "./quorate.ts";
 
@@ -71,12 +72,12 @@ export async function start(options: StartOptions = {}): Promise<Quorate> {
     // Resolve the data directory now, because the working directory may change while the module below loads.
     const settings = { ...pick<StartStoreOptions>(checked, START_STORE), dataDir: dataDirOf(checked) };
     const { startSharedStore } = await import("../../server/member/sharing/shared-store.ts");
-    const shared = await startSharedStore(settings);
+    const shared = await startSharedStore(settings).catch(throwWithoutKeyText);
     storeFilesIn(shared.dataDir, shared);
     return new Quorate(shared, pick(checked, QUORATE));
   }
   const member = memberOptions(pick<EmbeddedMemberOptions>(checked, EMBEDDED_MEMBER));
-  const store = await startStore(pick(checked, START_STORE));
+  const store = await startStore(pick(checked, START_STORE)).catch(throwWithoutKeyText);
   // Other members could not read files on this member's disk.
   if (isStandalone(member)) storeFilesIn(member.dataDir, store);
   return new Quorate(store, pick(checked, QUORATE));
@@ -91,5 +92,5 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
   // Checking copies the options, so the caller may reuse its object while the server loads.
   const checked = checkOptions("startMember", options, MEMBER);
   const server = await import("../../server/member/member.ts");
-  return await server.startMember(checked);
+  return await server.startMember(checked).catch(throwWithoutKeyText);
 }

@@ -1,4 +1,6 @@
-/** Hides the credentials and the query, also in a malformed URL. */
+import { hideKeyText } from "../../shared/arguments/secret-text.ts";
+
+/** Hides the credentials, the query and PEM text, also in a malformed URL. */
 export function redactUrl(url: string): string {
   const scheme = /^[a-z][a-z\d+.-]*:\/\//i.exec(url)?.[0] ?? "";
   const rest = url.slice(scheme.length);
@@ -7,5 +9,5 @@ export function redactUrl(url: string): string {
   const visible = rest.slice(start, rest.search(/[?#=]|$/));
   // Text after a colon that is not a port may be the password of a URL whose host is missing.
   const safe = visible.replace(/\[[\da-f:.]*\]|:\d{1,5}(?=[,/]|$)|(:.+)/gis, (all, other) => (other ? ":***" : all));
-  return `${scheme}${start > 0 ? "***@" : ""}${safe}`;
+  return `${scheme}${start > 0 ? "***@" : ""}${hideKeyText(safe)}`;
 }

@@ -1,11 +1,14 @@
+import { HIDDEN_KEY, hasKeyText } from "./secret-text.ts";
+
 const MAX_TEXT_LENGTH = 80;
 
 /**
- * Formats a value for an error message. The text is short, has one line, and omits the contents of objects, which may
- * hold secrets.
+ * Formats a value for an error message. The text is short, has one line, and omits PEM text and the contents of
+ * objects, which may hold secrets.
  */
 export function describe(value: unknown): string {
   if (typeof value === "string") {
+    if (hasKeyText(value.slice(0, 2 * MAX_TEXT_LENGTH))) return HIDDEN_KEY;
     const quoted = JSON.stringify(value.slice(0, MAX_TEXT_LENGTH)).replace(/[\u007f-\u009f\u2028\u2029]/g, escaped);
     return value.length > MAX_TEXT_LENGTH ? `${quoted}… (${value.length} characters)` : quoted;
   }

@@ -25,6 +25,19 @@ export function cutAtKeyText(message: string): string {
   return `${start.trimEnd()} ${HIDDEN_KEY}: save it to a file, and give that file's path`.trimStart();
 }
 
+/** Throws `error` without key text in it or its causes. Errors of Node.js and of a member quote paths and settings. */
+export function throwWithoutKeyText(error: unknown): never {
+  const seen = new Set<object>();
+  for (let at = error; typeof at === "object" && at !== null && !seen.has(at); at = Reflect.get(at, "cause")) {
+    seen.add(at);
+    for (const field of ["stack", ...Object.getOwnPropertyNames(at)]) {
+      const text: unknown = Reflect.get(at, field);
+      if (typeof text === "string" && hasKeyText(text)) Reflect.set(at, field, cutAtKeyText(text));
+    }
+  }
+  throw error;
+}
+
 const INVISIBLE: Readonly<Record<string, string>> = {
   " ": "a space",
   "\t": "a tab",
@@ -46,11 +59,25 @@ export function loginHint(password: string): string {
   return whitespace === null ? "" : `; ${whitespace}: remove it if that is not intended`;
 }
 
-/** Removes keys, and the value of each `--flag=value`, from a parser's message. A mistyped flag may hold a password. */
-export function hideValues(message: string, args: readonly string[]): string {
+/**
+ * Removes keys, and the value of each `--flag=value` and `-fVALUE`, from a parser's message. A mistyped flag may hold a
+ * password.
+ * @param longFlags the known flags, which are also shown if they were written with one dash
+ */
+export function hideValues(message: string, args: readonly string[], longFlags: readonly string[] = []): string {
+  const isShort = (word: string): boolean => /^-[a-z]./is.test(word) && !longFlags.includes(`-${word.split("=")[0]}`);
+  // The parser reports the rest of a group of flags, such as the `-pSECRET` of `-ipSECRET`.
+  const rest = /unknown option '(-[^-].*)'$/s.exec(message)?.slice(1) ?? [];
   let shown = message;
   // Longest first, because one argument may contain another.
-  for (const word of args.toSorted((a, b) => b.length - a.length)) {
+  for (const word of [...args, ...rest].toSorted((a, b) => b.length - a.length)) {
+    if (isShort(word)) {
+      // `-li` is also a part of `--limit`.
+      const hide = (_: string, at: number, text: string): string =>
+        /[\w-]/.test(text[at - 1] ?? "") ? word : `${word.slice(0, 2)}…`;
+      shown = shown.replaceAll(word, hide);
+      continue;
+    }
     const [, flag] = /^([-–—]{1,3}\w[\w.-]*=)./s.exec(word) ?? [];
     const hidden = flag === undefined ? hideKeyText(word) : `${flag}…`;
     if (hidden !== word) shown = shown.replaceAll(word, hidden);

@@ -6,7 +6,9 @@
  * The socket keeps the process alive only while it is connecting and, if `holdsProcess` is set, while calls are in
  * flight.
  */
+
 import { connect, isIP, type Socket } from "node:net";
+import { hideKeyText } from "../../../shared/arguments/secret-text.ts";
 import { GrpcClient } from "../../../shared/grpc/client/grpc-client.ts";
 import { FlushScheduler } from "../../../shared/grpc/http2/flush-scheduler.ts";
 import { Slab } from "../../../shared/grpc/http2/slab.ts";
@@ -53,7 +55,7 @@ export function grpcDialler(endpoint: Endpoint, options: GrpcOptions = {}, holds
   const settings = grpcSettings(options);
   if (endpoint.scheme === "http" && settings.tls !== null) {
     throw storeErrors.invalidArgument(
-      `endpoint ${JSON.stringify(endpoint.text)} is not encrypted, but tls is set: use https://, or omit tls`,
+      `endpoint ${JSON.stringify(hideKeyText(endpoint.text))} is not encrypted, but tls is set: use https://, or omit tls`,
     );
   }
   const isEncrypted = endpoint.scheme === "https" || settings.tls !== null;
