@@ -26,7 +26,10 @@ export interface ClientChange {
   readonly detail: string;
 }
 
-/** Returns the first change after `since` that is neither a move's nor confined to leases that have ended. */
+/**
+ * Returns a client's first write or deletion after `since`. Ignores the move's own writes, and keys whose lease has
+ * ended.
+ */
 export async function findClientChange(
   store: Store,
   since: Checkpoint,
