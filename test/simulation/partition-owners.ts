@@ -86,7 +86,7 @@ class Simulation {
   constructor(world, random, released) {
     const size = 2 + random.below(3);
     const minMembers = 1 + random.below(size);
-    Object.assign(this, { world, random, released, size, minMembers, count: random.pick([2, 7, 12]) });
+    Object.assign(this, { world, random, released, size, minMembers, count: random.pick([2, 7, 12, 20]) });
   }
 
   /** A process that replaces another passes its `instanceId`. */
@@ -191,12 +191,14 @@ class Simulation {
     }
   }
 
-  async crashLoop() {
+  async crashLoop(store) {
     const maxUptimeMs = this.random.pick([300, 1_000, TTL_MS]);
     for (let left = 2 * TTL_MS; left > 0; ) {
       await this.join({ instanceId: "faulty", isOld: false });
       const [faulty, uptimeMs] = [this.live.pop(), 100 + this.random.below(maxUptimeMs)];
       await this.assertSharesKept(uptimeMs);
+      const { members } = await this.world.play(readOwnership(store, "rooms", {}));
+      assert.ok(members <= this.live.length + 1, "the instance has at most one member");
       this.kill(faulty);
       left -= uptimeMs;
     }
@@ -282,7 +284,7 @@ class Simulation {
       const restart = () => this.join({ instanceId: leaving.instanceId });
       await this.assertMoves(rooms, Math.floor(this.count / (this.live.length + 1)), restart);
     }
-    await this.crashLoop();
+    await this.crashLoop(q.store);
     await this.assertSettled(rooms);
     await this.failHandlers(q.store);
     await this.assertSettled(rooms);
