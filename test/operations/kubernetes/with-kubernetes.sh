@@ -19,9 +19,24 @@ IMAGE=${QUORATE_TEST_IMAGE:-$("$here/build-image.sh" "$checkout")}; IMAGE=$(real
 [ -e "$IMAGE.tar" ] || { echo "$IMAGE.tar does not exist: set QUORATE_TEST_IMAGE to an archive in $STATE/images" >&2; exit 2; }
 export STATE RUN IMAGE RELEASED RELEASED_IMAGE
 
+# Removes the cgroups and the files of the cluster in the given folder, which has ended.
+remove() {
+  local groups; mapfile -t groups <"$1/cgroups"
+  # A cgroup can be removed only when its processes have ended.
+  for _ in $(seq 300); do
+    find "${groups[@]}" -depth -type d -exec rmdir {} + 2>/dev/null || true
+    [ -n "$(ls -d "${groups[@]}" 2>/dev/null)" ] || break
+    sleep 0.2
+  done
+  rm -rf --one-file-system "$1"
+}
+# A cluster holds the lock on its folder. One without a holder was killed before it could clean up.
+for folder in "$STATE"/run.*; do
+  if [ -s "$folder/cgroups" ]; then { ! flock --nonblock 9 || remove "$folder"; } 9<"$folder"; fi
+done
+
 mkdir -p "$RUN"; exec 9<"$RUN"
 flock --nonblock 9 || { echo "a cluster is running in $RUN: use in-cluster.sh, or set QUORATE_TEST_CLUSTER to another name" >&2; exit 2; }
-find "$RUN" -xdev -mindepth 1 -delete # the files of a cluster that was killed
 
 # One new cgroup in each hierarchy, below the caller's, whose limits therefore still apply.
 groups=()
@@ -33,13 +48,7 @@ printf '%s\n' "${groups[@]}" >"$RUN/cgroups"
 clean_up() {
   trap '' HUP INT TERM
   [ -z "${inner:-}" ] || { kill -KILL "$inner"; wait "$inner"; } 2>/dev/null || true
-  # A cgroup can be removed only when its processes have ended.
-  for _ in $(seq 300); do
-    find "${groups[@]}" -depth -type d -exec rmdir {} + 2>/dev/null || true
-    [ -n "$(ls -d "${groups[@]}" 2>/dev/null)" ] || break
-    sleep 0.2
-  done
-  rm -rf --one-file-system "$RUN"
+  remove "$RUN"
 }
 trap clean_up EXIT; trap 'exit 130' HUP INT TERM
 
