@@ -1,7 +1,7 @@
 /**
  * Compares workflows on the packed package with Restate and DBOS. bench/README.md describes the method.
  *
- *   npm run bench -- workflows [--subjects member,restate] [--loads five:1,long] [--rounds 3] [--seconds 0.5] [--warm-up 400] [--size 1000] [--tarball FILE]
+ *   npm run bench -- workflows [--subjects member,restate] [--loads five:1,long] [--rounds 3] [--seconds 0.5] [--warm-up 400] [--size 1000] [--tarball FILE] [--against FILE]
  */
 import { spawn } from "node:child_process";
 import { chmodSync, existsSync, mkdtempSync, rmSync } from "node:fs";
@@ -24,17 +24,20 @@ const NAMES = SUBJECTS.map(({ name }) => name).join(",");
 
 const { values } = parseArgs({
   options: {
-    subjects: { type: "string", default: NAMES },
+    subjects: { type: "string" },
     loads: { type: "string", default: "five:1,five:64,wait:1,wait:64,long,fan" },
     rounds: { type: "string", default: "3" },
     seconds: { type: "string", default: "0.5" },
     "warm-up": { type: "string", default: "400" },
     size: { type: "string", default: "1000" },
     tarball: { type: "string" },
+    against: { type: "string" },
   },
 });
+const { against } = values;
+const chosen = (values.subjects ?? (against === undefined ? NAMES : "member,postgres")).split(",").map(parseSubject);
 const settings = {
-  subjects: values.subjects.split(",").map(parseSubject),
+  subjects: against === undefined ? chosen : chosen.flatMap(withBaseline),
   loads: values.loads.split(",").map(parseLoad),
   rounds: parseIntegerOption("rounds", values.rounds),
   seconds: Number(values.seconds),
@@ -44,30 +47,38 @@ const settings = {
 if (!Number.isFinite(settings.seconds) || settings.seconds <= 0) {
   exitWithUsageError(`--seconds is "${values.seconds}": use a number above 0`);
 }
-if (values.tarball !== undefined && !existsSync(values.tarball)) {
-  exitWithUsageError(`--tarball ${values.tarball} does not exist`);
+for (const option of ["tarball", "against"] as const) {
+  const file = values[option];
+  if (file !== undefined && !existsSync(file)) exitWithUsageError(`--${option} ${file} does not exist`);
 }
 const servers = new Set(settings.subjects.map(({ server }) => server));
 const missingProgram = servers.has("postgres") && missing(POSTGRES);
 if (missingProgram !== false) exitWithUsageError(missingProgram);
 
-const project = mkdtempSync(join(tmpdir(), "quorate-workflows-"));
-process.on("exit", () => rmSync(project, { recursive: true, force: true, maxRetries: 5 }));
-// PostgreSQL may run as another user, and its data is in the project.
-chmodSync(project, 0o711);
-await installPacked(project, values.tarball, servers.has("restate") ? RESTATE : []);
-await build({
-  entryPoints: [join(import.meta.dirname, "workflows", "callers.ts")],
-  outfile: join(project, CALLERS_FILE),
-  bundle: true,
-  packages: "external",
-  platform: "node",
-  format: "esm",
-  // The repository's tsconfig.json would resolve "quorate" to the sources.
-  tsconfigRaw: {},
-});
+const project = await createProject(values.tarball);
+const baseline = against === undefined ? project : await createProject(against);
 console.log(describeEnvironment() + (servers.has("postgres") ? `, ${versionOf(POSTGRES)}` : ""));
-compareInNamespace({ ...settings, project });
+compareInNamespace({ ...settings, project, baseline });
+
+/** Returns a temporary directory with the packages and the bundled callers. */
+async function createProject(tarball: string | undefined): Promise<string> {
+  const directory = mkdtempSync(join(tmpdir(), "quorate-workflows-"));
+  process.on("exit", () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
+  // PostgreSQL may run as another user, and its data is in the project.
+  chmodSync(directory, 0o711);
+  await installPacked(directory, tarball, servers.has("restate") ? RESTATE : []);
+  await build({
+    entryPoints: [join(import.meta.dirname, "workflows", "callers.ts")],
+    outfile: join(directory, CALLERS_FILE),
+    bundle: true,
+    packages: "external",
+    platform: "node",
+    format: "esm",
+    // The repository's tsconfig.json would resolve "quorate" to the sources.
+    tsconfigRaw: {},
+  });
+  return directory;
+}
 
 /** Restate looks up api.github.com even without telemetry, so all subjects run in a namespace with only loopback. */
 function compareInNamespace(plan: Plan): void {
@@ -85,6 +96,13 @@ function parseSubject(text: string): Subject {
   return (
     SUBJECTS.find(({ name }) => name === text) ?? exitWithUsageError(`--subjects has "${text}": use some of ${NAMES}`)
   );
+}
+
+/** Returns a subject whose peer is the same setup with the package of `--against`, and that peer. */
+function withBaseline({ peer: _, ...subject }: Subject): Subject[] {
+  if (subject.engine !== "quorate") exitWithUsageError(`--against compares Quorate: remove "${subject.name}"`);
+  const baseline = { ...subject, name: `${subject.name}-baseline`, isBaseline: true };
+  return [{ ...subject, peer: baseline.name }, baseline];
 }
 
 function parseLoad(text: string): Load {

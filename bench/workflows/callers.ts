@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { setTimeout as delay } from "node:timers/promises";
 import { onFirstStep } from "./definitions.ts";
+import { startEcho } from "./echo.ts";
 import { startEngine } from "./engines.ts";
 import type { Load, Ports, RunRequest, Subject, Timing } from "./plan.ts";
 
@@ -14,8 +15,9 @@ let started = 0;
 
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 const engine = await startEngine(subject, ports);
-process.on("message", (request: RunRequest | "commits") => {
-  void (request === "commits" ? engine.commits() : run(request)).then((response) => process.send?.(response));
+const queries = { commits: () => engine.commits(), roundTrip: await startEcho(ports) };
+process.on("message", (request: RunRequest | keyof typeof queries) => {
+  void (typeof request === "string" ? queries[request]() : run(request)).then((response) => process.send?.(response));
 });
 process.send?.("ready");
 

@@ -4,15 +4,26 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { median } from "../median.ts";
 import { formatNumber, table } from "../table.ts";
-import { CALLERS_FILE, type Load, type Plan, type RunRequest, type Subject, type Timing } from "./plan.ts";
+import { Link } from "./link.ts";
+import { CALLERS_FILE, type Load, type Plan, type RunRequest, routeTo, type Subject, type Timing } from "./plan.ts";
 import { startServer } from "./servers.ts";
 import { trackUsage } from "./usage.ts";
 
 /** All ports are free in a new namespace. */
 const FIRST_PORT = 24_000;
+const PROXY_OFFSET = 5;
 const MIN_WORKFLOWS = 10;
 const RESPONSE_TIMEOUT_MS = 120_000;
-const COLUMNS = ["per second", "p50 ms", "p99 ms", "CPU ms", "of server", "commits", "wake-ups"] as const;
+const COLUMNS = [
+  "per second",
+  "p50 ms",
+  "p99 ms",
+  "CPU ms",
+  "of server",
+  "commits",
+  "wake-ups",
+  "round trip ms",
+] as const;
 const RATIOS = ["per second", "p50 ms", "CPU ms"] as const;
 
 type Run = Readonly<Record<(typeof COLUMNS)[number], number>>;
@@ -29,8 +40,11 @@ for (const signal of ["SIGINT", "SIGTERM"]) process.on(signal, () => process.exi
 // Each subject adds exit listeners that stop its processes.
 process.setMaxListeners(0);
 
+const link = new Link();
 const all: Running[] = [];
 for (const [i, subject] of plan.subjects.entries()) all.push(await start(subject, FIRST_PORT + 10 * i));
+const remote = all.find(({ subject }) => subject.isRemote);
+if (remote !== undefined) await link.calibrate(() => ask(remote, "roundTrip"));
 for (const load of plan.loads) {
   const runs = new Map<string, Run[]>(plan.subjects.map(({ name }) => [name, []]));
   for (let round = 0; round < plan.rounds; round++) {
@@ -42,10 +56,15 @@ process.exit(0);
 
 /** Starts a subject's processes, and warms them up. */
 async function start(subject: Subject, port: number): Promise<Running> {
-  const ports = { client: port, admin: port + 1, peer: port + 2, handlers: port + 3 };
-  const server = startServer(subject, plan.project, ports);
+  const proxyOffset = subject.isRemote ? PROXY_OFFSET : 0;
+  const ports = { client: port, admin: port + 1, peer: port + 2, handlers: port + 3, echo: port + 4, proxyOffset };
+  for (const name of subject.isRemote ? (["client", "handlers", "echo"] as const) : []) {
+    await link.forward(routeTo(ports, name), ports[name], name === "handlers" ? "server" : "application");
+  }
+  const project = subject.isBaseline ? plan.baseline : plan.project;
+  const server = startServer(subject, project, ports);
   const argument = JSON.stringify({ subject, ports, size: plan.size });
-  const callers = fork(join(plan.project, CALLERS_FILE), [argument], { cwd: plan.project });
+  const callers = fork(join(project, CALLERS_FILE), [argument], { cwd: project });
   process.on("exit", () => callers.kill("SIGKILL"));
   callers.on("exit", (code, signal) => {
     throw new Error(`the callers of ${subject.name} exited with ${code ?? signal}`);
@@ -57,7 +76,7 @@ async function start(subject: Subject, port: number): Promise<Running> {
   return running;
 }
 
-function ask<T>(running: Running, request: RunRequest | "commits"): Promise<T> {
+function ask<T>(running: Running, request: RunRequest | "commits" | "roundTrip"): Promise<T> {
   running.callers.send(request);
   return responseOf(running);
 }
@@ -72,6 +91,7 @@ async function responseOf<T>({ subject, callers }: Running): Promise<T> {
 }
 
 async function measure(running: Running, load: Load): Promise<Run> {
+  const roundTripMs = await ask<number>(running, "roundTrip");
   const commitsBefore = await ask<number>(running, "commits");
   const [usedByCallers, usedByServer] = [trackUsage(running.callers.pid), trackUsage(running.server.pid)];
   const { latencies, ms } = await ask<Timing>(running, { load, seconds: plan.seconds, minWorkflows: MIN_WORKFLOWS });
@@ -88,6 +108,7 @@ async function measure(running: Running, load: Load): Promise<Run> {
     "of server": server.cpuMs / count,
     commits: commits / count,
     "wake-ups": (callers.wakeUps + server.wakeUps) / count,
+    "round trip ms": roundTripMs,
   };
 }
 

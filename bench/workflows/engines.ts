@@ -4,7 +4,7 @@ import { Agent, request } from "node:http";
 import { createServer } from "node:http2";
 import { setTimeout as delay } from "node:timers/promises";
 import { defineWorkflows, type Flow, type Input, increment, type Result, type WorkflowName } from "./definitions.ts";
-import { httpUrl, type Ports, postgresUrl, type Subject } from "./plan.ts";
+import { httpUrl, type Ports, postgresUrl, routeTo, type Subject } from "./plan.ts";
 
 const CONCURRENCY = 128;
 const CONNECT_ATTEMPTS = 300;
@@ -28,8 +28,8 @@ async function quorate(ports: Ports, { server, typeOptions = {} }: Subject): Pro
   const options = { defaults: "0.7" } as const;
   const q = await untilUp(async () =>
     server === "postgres"
-      ? (await import("quorate/postgres")).connect(postgresUrl(ports.client), options)
-      : (await import("quorate")).connect(httpUrl(ports.client), options),
+      ? (await import("quorate/postgres")).connect(postgresUrl(routeTo(ports, "client")), options)
+      : (await import("quorate")).connect(httpUrl(routeTo(ports, "client")), options),
   );
   const child = q.tasks.define("child", increment, typeOptions);
   const types = defineWorkflows((name, run) =>
@@ -88,8 +88,8 @@ async function restate(ports: Ports): Promise<Engine> {
   const handler = sdk.createEndpointHandler({ services: [child, ...Object.values(workflows)] });
   await once(createServer({ maxSessionMemory: 100 }, handler).listen(ports.handlers, "127.0.0.1"), "listening");
   const agent = new Agent({ keepAlive: true });
-  const ingress = httpUrl(ports.client);
-  await untilUp(() => post(agent, `${httpUrl(ports.admin)}/deployments`, { uri: httpUrl(ports.handlers) }));
+  const ingress = httpUrl(routeTo(ports, "client"));
+  await untilUp(() => post(agent, `${httpUrl(ports.admin)}/deployments`, { uri: httpUrl(routeTo(ports, "handlers")) }));
   await untilUp(() => post(agent, `${ingress}/child/run`, { n: 0 }));
   return {
     run: (name, input) => post<Result>(agent, `${ingress}/${name}/${input.id}/run`, input),
@@ -136,7 +136,7 @@ interface Dbos {
 async function dbos(ports: Ports): Promise<Engine> {
   const { DBOS } = await importPeer<{ DBOS: Dbos }>("@dbos-inc/dbos-sdk");
   const { Pool } = await import("pg");
-  const url = postgresUrl(ports.client);
+  const url = postgresUrl(routeTo(ports, "client"));
   const pool = new Pool({ connectionString: url, max: 1, idleTimeoutMillis: 0 });
   const child = DBOS.registerWorkflow(increment, { name: "child" });
   const flow: Flow = {

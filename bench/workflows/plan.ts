@@ -7,7 +7,13 @@ export interface Subject {
   /** The name of the subject to compare with. */
   readonly peer?: string;
   readonly typeOptions?: { readonly steps?: { readonly recordStart: boolean } };
+  /** Whether its server is `ROUND_TRIP_MS` away from its callers and handlers. */
+  readonly isRemote?: boolean;
+  /** Whether it runs the package of `--against`. */
+  readonly isBaseline?: boolean;
 }
+
+export const ROUND_TRIP_MS = 1;
 
 const NO_START = { steps: { recordStart: false } };
 
@@ -18,6 +24,10 @@ export const SUBJECTS: readonly Subject[] = [
   { name: "postgres", engine: "quorate", server: "postgres", peer: "dbos" },
   { name: "postgres-no-start", engine: "quorate", server: "postgres", peer: "dbos", typeOptions: NO_START },
   { name: "dbos", engine: "dbos", server: "postgres" },
+  { name: "member-1ms", engine: "quorate", server: "member", peer: "restate-1ms", isRemote: true },
+  { name: "restate-1ms", engine: "restate", server: "restate", isRemote: true },
+  { name: "postgres-1ms", engine: "quorate", server: "postgres", peer: "dbos-1ms", isRemote: true },
+  { name: "dbos-1ms", engine: "dbos", server: "postgres", isRemote: true },
 ];
 
 /** The bundle of callers.ts, in the project. */
@@ -32,6 +42,8 @@ export interface Load {
 export interface Plan {
   /** The directory in which the packages are installed. */
   readonly project: string;
+  /** The same for the package of `--against`. */
+  readonly baseline: string;
   readonly subjects: readonly Subject[];
   readonly loads: readonly Load[];
   readonly rounds: number;
@@ -47,6 +59,14 @@ export interface Ports {
   readonly peer: number;
   /** Where Restate calls the handlers. */
   readonly handlers: number;
+  readonly echo: number;
+  /** How far above each port its proxy listens (`link.ts`), or 0 without proxies. */
+  readonly proxyOffset: number;
+}
+
+/** Returns the port to connect to, in order to reach one that is across the subject's link. */
+export function routeTo(ports: Ports, name: "client" | "handlers" | "echo"): number {
+  return ports[name] + ports.proxyOffset;
 }
 
 export interface RunRequest {

@@ -4,7 +4,7 @@ import { chownSync, mkdtempSync, openSync, readFileSync, writeFileSync } from "n
 import { networkInterfaces } from "node:os";
 import { dirname, join } from "node:path";
 import { POSTGRES } from "../../test/support/postgres-server.ts";
-import { httpUrl, type Ports, type Subject } from "./plan.ts";
+import { httpUrl, type Ports, routeTo, type Subject } from "./plan.ts";
 
 interface Setup {
   readonly project: string;
@@ -35,7 +35,7 @@ function member({ project, ports }: Setup): Command {
     "serve",
     "--data-dir=data",
     `--listen-client-urls=${httpUrl(ports.client)}`,
-    `--advertise-client-urls=${httpUrl(ports.client)}`,
+    `--advertise-client-urls=${httpUrl(routeTo(ports, "client"))}`,
     `--listen-peer-urls=${httpUrl(ports.peer)}`,
     `--initial-advertise-peer-urls=${httpUrl(ports.peer)}`,
   ];
