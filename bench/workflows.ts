@@ -55,8 +55,10 @@ const servers = new Set(settings.subjects.map(({ server }) => server));
 const missingProgram = servers.has("postgres") && missing(POSTGRES);
 if (missingProgram !== false) exitWithUsageError(missingProgram);
 
-const project = await createProject(values.tarball);
-const baseline = against === undefined ? project : await createProject(against);
+const [project, baseline = project] = await Promise.all([
+  createProject(values.tarball),
+  against === undefined ? undefined : createProject(against),
+]);
 console.log(describeEnvironment() + (servers.has("postgres") ? `, ${versionOf(POSTGRES)}` : ""));
 compareInNamespace({ ...settings, project, baseline });
 
