@@ -1,7 +1,5 @@
 import assert from "node:assert/strict";
-import { eventually } from "../../support/eventually.ts";
-import { blocksOf } from "./manual.ts";
-import { SMALL_REQUESTS, WAIT } from "./namespace.ts";
+import { SMALL_REQUESTS } from "./namespace.ts";
 import { scenario } from "./scenario.ts";
 
 scenario("the manual restores a backup that was taken under writes", async ({ k8s, startLoad, connect }) => {
@@ -16,11 +14,7 @@ scenario("the manual restores a backup that was taken under writes", async ({ k8
   await load.finish();
 
   k8s.write("my-values.yaml", JSON.stringify(values));
-  for (const command of blocksOf("Backup and restore")[0].trim().split("\n")) {
-    // kubectl logs fails until the pod's container has started.
-    if (command.startsWith("kubectl logs")) await eventually(command, () => k8s.shell(command), WAIT);
-    else await k8s.shell(command);
-  }
+  await k8s.follow("Backup and restore");
   await completed("quorate-b-restore");
   const q = await connect({ release: "quorate-b" });
   await load.assertStored(q, beforeBackup);

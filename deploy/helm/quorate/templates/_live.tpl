@@ -21,7 +21,10 @@
 {{/* Not empty if a member is ready, or was ready on one of today's claims during an earlier upgrade. */}}
 {{- define "quorate.isBootstrapped" -}}
 {{- $name := include "quorate.name" . -}}
-{{- if lookup "apps/v1" "StatefulSet" .Release.Namespace $name | dig "status" "readyReplicas" 0 }}true{{ end -}}
+{{- $set := lookup "apps/v1" "StatefulSet" .Release.Namespace $name -}}
+{{- if dig "status" "readyReplicas" 0 $set }}true{{ end -}}
+{{- /* Growing the volumes deletes the StatefulSet, and keeps its pods. */ -}}
+{{- if and (not $set) .Release.IsUpgrade }}{{ range until 7 }}{{ include "quorate.isReady" (list $ .) }}{{ end }}{{ end -}}
 {{- /* The record outlives its claims until the garbage collector has run. */ -}}
 {{- range lookup "v1" "ConfigMap" .Release.Namespace (print $name "-bootstrapped") | dig "metadata" "ownerReferences" list -}}
   {{- if lookup "v1" "PersistentVolumeClaim" $.Release.Namespace .name | dig "metadata" "uid" "" | eq .uid }}true{{ end -}}
