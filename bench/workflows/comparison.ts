@@ -5,7 +5,16 @@ import { join } from "node:path";
 import { median } from "../median.ts";
 import { formatNumber, table } from "../table.ts";
 import { Link } from "./link.ts";
-import { CALLERS_FILE, type Load, type Plan, type RunRequest, routeTo, type Subject, type Timing } from "./plan.ts";
+import {
+  CALLERS_FILE,
+  type Load,
+  type Plan,
+  type Ports,
+  type RunRequest,
+  routeTo,
+  type Subject,
+  type Timing,
+} from "./plan.ts";
 import { startServer } from "./servers.ts";
 import { trackUsage } from "./usage.ts";
 
@@ -28,6 +37,11 @@ const RATIOS = ["per second", "p50 ms", "CPU ms"] as const;
 
 type Run = Readonly<Record<(typeof COLUMNS)[number], number>>;
 
+interface Setup extends Pick<Running, "subject" | "server"> {
+  readonly project: string;
+  readonly ports: Ports;
+}
+
 interface Running {
   readonly subject: Subject;
   readonly server: ChildProcess;
@@ -42,7 +56,9 @@ process.setMaxListeners(0);
 
 const link = new Link();
 const all: Running[] = [];
-for (const [i, subject] of plan.subjects.entries()) all.push(await start(subject, FIRST_PORT + 10 * i));
+// The servers come first, because `initdb` blocks this process, and with it the link.
+for (const setup of plan.subjects.map((subject, i) => setUp(subject, FIRST_PORT + 10 * i)))
+  all.push(await start(setup));
 const remote = all.find(({ subject }) => subject.isRemote);
 if (remote !== undefined) await link.calibrate(() => ask(remote, "roundTrip"));
 for (const load of plan.loads) {
@@ -54,15 +70,18 @@ for (const load of plan.loads) {
 }
 process.exit(0);
 
-/** Starts a subject's processes, and warms them up. */
-async function start(subject: Subject, port: number): Promise<Running> {
+function setUp(subject: Subject, port: number): Setup {
   const proxyOffset = subject.isRemote ? PROXY_OFFSET : 0;
   const ports = { client: port, admin: port + 1, peer: port + 2, handlers: port + 3, echo: port + 4, proxyOffset };
+  const project = subject.isBaseline ? plan.baseline : plan.project;
+  return { subject, project, ports, server: startServer(subject, project, ports) };
+}
+
+/** Starts a subject's callers, and warms them up. */
+async function start({ subject, project, ports, server }: Setup): Promise<Running> {
   for (const name of subject.isRemote ? (["client", "handlers", "echo"] as const) : []) {
     await link.forward(routeTo(ports, name), ports[name], name === "handlers" ? "server" : "application");
   }
-  const project = subject.isBaseline ? plan.baseline : plan.project;
-  const server = startServer(subject, project, ports);
   const argument = JSON.stringify({ subject, ports, size: plan.size });
   const callers = fork(join(project, CALLERS_FILE), [argument], { cwd: project });
   process.on("exit", () => callers.kill("SIGKILL"));
