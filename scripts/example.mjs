@@ -4,7 +4,7 @@
 //   npm run example bank
 //   npm run example mutex
 //   npm run example recipes/migrations
-import { existsSync, globSync } from "node:fs";
+import { existsSync, globSync, realpathSync } from "node:fs";
 import { registerHooks } from "node:module";
 import { join, sep } from "node:path";
 import { pathToFileURL } from "node:url";
@@ -21,12 +21,27 @@ if (name === "" || file === undefined) {
   process.stderr.write(`there is no example "${name}": give one of ${names.sort().join(", ")}\n`);
   process.exit(2);
 }
+
+// The bank's ten processes share one bundle of the library. Its children inherit the variable.
+const BUNDLED = ["index", "dashboard/index"];
+if (name === "bank") {
+  process.stdout.write("Bundling the library for the bank's processes\n");
+  const { bundleLibrary } = await import("./example-bundle.mjs");
+  process.env.BANK_BUNDLE = realpathSync(await bundleLibrary(BUNDLED));
+  process.stdout.write("Loading the bank\n");
+}
+const bundle = process.env.BANK_BUNDLE === undefined ? undefined : `${pathToFileURL(process.env.BANK_BUNDLE).href}/`;
+
 registerHooks({
   resolve(specifier, context, next) {
+    // The bundle is outside the checkout, but imports the checkout's packages.
+    if (bundle !== undefined && context.parentURL?.startsWith(bundle) && !specifier.startsWith("."))
+      return next(specifier, { ...context, parentURL: import.meta.url });
     const entry = entryBySpecifier.get(specifier);
-    return entry === undefined
-      ? next(specifier, context)
-      : { url: pathToFileURL(join(root, "src", `${entry}.ts`)).href, shortCircuit: true };
+    if (entry === undefined) return next(specifier, context);
+    const isBundled = bundle !== undefined && BUNDLED.includes(entry);
+    const url = isBundled ? `${bundle}${entry}.mjs` : pathToFileURL(join(root, "src", `${entry}.ts`)).href;
+    return { url, shortCircuit: true };
   },
 });
 process.argv.splice(1, process.argv.length - 1, file, ...rest);
