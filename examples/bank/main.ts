@@ -19,7 +19,8 @@ Bank:       ${system.url}
 Dashboard:  ${system.dashboard}/
 Cluster:    ${system.cluster.join(",")}
 
-Send a transfer, or kill one of the processes above. Ctrl-C stops them all.
+Open the bank in a browser to watch the money move, and to kill or freeze its processes. Ctrl-C stops them all.
+  curl ${system.url}/balances
   curl -X PUT "${system.url}/transfers/my-first?from=ada&to=leo&amount=25"
 `);
 
@@ -32,6 +33,7 @@ if (flags.faults || flags.deploy || flags.seconds !== undefined) {
   else if (flags.deploy) pauses.set("rolling deploy", await deploy(system, traffic));
   else await sleep(1_000 * (flags.seconds ?? 0));
   say("stopping the traffic, and checking the accounts");
+  for (const one of Object.values(system.processes).flat()) if (one.state === "frozen") one.signal("SIGCONT");
   await traffic.stop();
 
   const { sent, failed, retried } = traffic;

@@ -53,7 +53,7 @@ export async function createDatabase(demo: Demo, server: string, service: Servic
   return url;
 }
 
-async function query<Row>(connectionString: string, sql: string): Promise<Row[]> {
+export async function query<Row>(connectionString: string, sql: string): Promise<Row[]> {
   const { Client } = await import("pg");
   const client = new Client({ connectionString, connectionTimeoutMillis: 30_000 });
   // A lost connection also rejects the query.

@@ -1,17 +1,20 @@
-/** Starts the bank's processes. The gateway and the dashboard run in this one. */
+/** Starts the bank's processes. The gateway, the page and the dashboard run in this one. */
 import { randomUUID } from "node:crypto";
 import { once } from "node:events";
 import { createServer, type Server } from "node:http";
+import { flushCompileCache } from "node:module";
 import type { AddressInfo } from "node:net";
-import { connect, type Quorate } from "quorate";
+import { connect, nodeListener, type Quorate } from "quorate";
 import { createDashboard } from "quorate/dashboard";
 import { configureMembers } from "../../methods/support/cluster.ts";
 import type { Demo } from "../../methods/support/demo.ts";
 import { createGateway } from "../app/gateway.ts";
 import type { Settings } from "../app/instance.ts";
 import { SERVICES, type Service } from "../app/model.ts";
+import { openBooks, readBalances } from "./balances.ts";
+import { createSite } from "./site.ts";
 import { createDatabase } from "./storage.ts";
-import { Supervised } from "./supervised.ts";
+import { allReady, Supervised, say } from "./supervised.ts";
 
 export type Kind = "instance" | "member" | "store";
 
@@ -26,6 +29,8 @@ export interface System {
 
 export async function startSystem(demo: Demo, engine: string, postgres: string | undefined): Promise<System> {
   const processes: System["processes"] = { instance: [], member: [], store: [] };
+  // The other processes reuse what this one has compiled.
+  flushCompileCache();
 
   async function startMembers(kind: Kind, names: readonly string[]): Promise<string[]> {
     const members = await configureMembers(demo, names, engine);
@@ -42,7 +47,8 @@ export async function startSystem(demo: Demo, engine: string, postgres: string |
 
   const storage = { east: await startStorage("east"), west: await startStorage("west") };
   const cluster = await startMembers("member", ["member-1", "member-2", "member-3"]);
-  for (const member of [...processes.store, ...processes.member]) await member.ready();
+  say(`step 1 of 2: starting the cluster${postgres === undefined ? " and the stores" : ""}`);
+  await allReady([...processes.store, ...processes.member]);
 
   const secret = randomUUID();
   for (const service of SERVICES) {
@@ -52,11 +58,15 @@ export async function startSystem(demo: Demo, engine: string, postgres: string |
       processes.instance.push(new Supervised(demo, name, ["bank/harness/instance-process"], variables));
     }
   }
-  for (const instance of processes.instance) await instance.ready();
+  say("step 2 of 2: starting the services");
+  await allReady(processes.instance);
 
   const q = await connect(cluster, { defaults: "0.8", connectTimeoutMs: 60_000 });
-  const url = await listen(createGateway(q));
+  const gateway = await listen(createGateway(q));
   const dashboard = await listen(createServer(createDashboard({ client: q })));
+  const books = { east: await openBooks(storage.east), west: await openBooks(storage.west) };
+  const site = createSite({ gateway, dashboard, processes, balances: () => readBalances(books) });
+  const url = await listen(createServer(nodeListener(site)));
   return { q, url, dashboard, cluster, storage, processes };
 }
 
