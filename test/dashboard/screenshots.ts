@@ -1,4 +1,7 @@
-/** `npm run docs:screenshots`: saves two pages of the bank example, and that of a sample workflow, in `docs/images`. */
+/**
+ * `npm run docs:screenshots [-- NAME...]`: saves the bank's page, its overview in the dashboard, and the page of a sample
+ * workflow in `docs/images`. Names limit it to some of them.
+ */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -14,6 +17,9 @@ import { startDashboard } from "./fixture.ts";
 const IMAGES = join(import.meta.dirname, "../../docs/images");
 const BANK_SECONDS = 100;
 const WAIT = { withinMs: 120_000 };
+const NAMES = ["bank", "overview", "workflow"];
+const wanted = process.argv.length > 2 ? process.argv.slice(2) : NAMES;
+for (const name of wanted) assert.ok(NAMES.includes(name), `there is no picture "${name}": give ${NAMES.join(", ")}`);
 
 /** Runs an order until it waits for its approval. */
 async function addWorkflow(q: Quorate, id: string): Promise<void> {
@@ -36,18 +42,40 @@ async function capture(
   { page, problems }: Awaited<ReturnType<typeof openPage>>,
   text: string,
   file: string,
+  animations: "allow" | "disabled" = "disabled",
 ): Promise<void> {
   await page.getByText(text).first().waitFor();
   await page.locator("[aria-busy=true]").first().waitFor({ state: "detached" });
   // The sidebar is as high as the viewport, so `fullPage` would cut it off.
   await page.setViewportSize({ width: 1280, height: await page.evaluate<number>("document.body.scrollHeight") });
   assert.deepEqual(problems, []);
-  await page.screenshot({ path: join(IMAGES, file), animations: "disabled" });
+  await page.screenshot({ path: join(IMAGES, file), animations });
   await page.close();
   console.log(`saved docs/images/${file}`);
 }
 
-/** Runs the bank until its workers have reported some throughput. Fails if the overview shows an incident meanwhile. */
+/** Saves the bank's page with a full list of transfers, one of them from its form. */
+async function captureBankPage(browser: Browser, url: string): Promise<void> {
+  const opened = await openPage(browser, url);
+  const { page } = opened;
+  await page.locator("#transfers .booked").nth(9).waitFor({ timeout: 480_000 });
+  await page.locator("[name=to]").selectOption("leo");
+  await page.getByRole("button", { name: "Send" }).click();
+  await page.locator("#transfers tr[title^=page-] .booked").waitFor();
+  await capture(opened, "Exactly what the bank opened with", "bank.png", "allow");
+}
+
+/** Waits until the workers have reported some throughput. Fails if the overview shows an incident meanwhile. */
+async function captureOverview(browser: Browser, url: string): Promise<void> {
+  console.log(`watching the bank at ${url} for ${BANK_SECONDS} s`);
+  const overview = await openPage(browser, url);
+  for (let second = 0; second < BANK_SECONDS; second++) {
+    await sleep(1_000);
+    assert.deepEqual(await overview.page.getByRole("alert").allInnerTexts(), []);
+  }
+  await capture(overview, "No incidents", "overview.png");
+}
+
 async function captureBank(browser: Browser): Promise<void> {
   const script = join(import.meta.dirname, "../../scripts/example.mjs");
   const bank = spawn(process.execPath, [script, "bank"], { stdio: ["ignore", "pipe", "inherit"] });
@@ -55,17 +83,10 @@ async function captureBank(browser: Browser): Promise<void> {
   let output = "";
   bank.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   try {
-    const printedUrl = async (): Promise<string> => /Dashboard: +(\S+)\n/.exec(output)?.[1] ?? assert.fail(output);
-    const url = await eventually("the bank serves", printedUrl, WAIT);
-    console.log(`watching the bank at ${url} for ${BANK_SECONDS} s`);
-    const overview = await openPage(browser, url);
-    const cluster = await openPage(browser, `${url}#/cluster`);
-    for (let second = 0; second < BANK_SECONDS; second++) {
-      await sleep(1_000);
-      assert.deepEqual(await overview.page.getByRole("alert").allInnerTexts(), []);
-    }
-    await capture(cluster, "3 of 3", "dashboard.png");
-    await capture(overview, "No incidents", "overview.png");
+    const printed = (pattern: RegExp): Promise<string> =>
+      eventually("the bank serves", () => pattern.exec(output)?.[1] ?? assert.fail(output), WAIT);
+    if (wanted.includes("bank")) await captureBankPage(browser, await printed(/Bank: +(\S+)\n/));
+    if (wanted.includes("overview")) await captureOverview(browser, await printed(/Dashboard: +(\S+)\n/));
   } finally {
     bank.kill("SIGINT");
     await exited;
@@ -74,11 +95,13 @@ async function captureBank(browser: Browser): Promise<void> {
 
 provide(CHROMIUM);
 await using browser = await launchBrowser();
-await captureBank(browser);
-await using dashboard = await startDashboard();
-await addWorkflow(dashboard.q, "order-4118");
-await capture(
-  await openPage(browser, `${dashboard.url}#/tasks?type=order&id=order-4118`),
-  "create invoice",
-  "workflow.png",
-);
+if (wanted.includes("bank") || wanted.includes("overview")) await captureBank(browser);
+if (wanted.includes("workflow")) {
+  await using dashboard = await startDashboard();
+  await addWorkflow(dashboard.q, "order-4118");
+  await capture(
+    await openPage(browser, `${dashboard.url}#/tasks?type=order&id=order-4118`),
+    "create invoice",
+    "workflow.png",
+  );
+}
