@@ -89,7 +89,7 @@ for (const [name, claims, setting] of [
   ["a shared limit", 0, { work: { sharedLimit: new SharedLimit({ concurrency: 1 }) } }],
   ["an input in chunks", 0, { input: "x".repeat(100 * KIB) }],
   ["a checkpoint", 0, { prelude: async (task) => void (await task.checkpoint(1)) }],
-]) {
+] as const) {
   test(`with ${name}, a task ${claims > 0 ? "is claimed by its resumption" : "returns through the queue"}`, async () => {
     const f = await waitingWorkflow(setting);
     await f.finish();
@@ -118,7 +118,7 @@ for (const [name, prelude, fill] of [
   ["many small steps", steps(300, 1)],
   ["large messages", undefined, (f) => sendOthers(f, 2, "x".repeat(200 * KIB))],
   ["messages with long IDs", undefined, (f) => sendOthers(f, 20, 1, "€".repeat(500))],
-]) {
+] as const) {
   test(`with ${name}, the store sends nothing of them before the task is claimed, whatever the hint`, async () => {
     const f = await waitingWorkflow({ prelude });
     await f.world.advance(2_000);
@@ -274,7 +274,7 @@ for (const [name, stop, restart] of [
   ["the worker is drained", (f) => void f.clients[0].worker.drain(), (f) => f.start()],
   ["the client is closed", (f) => void f.clients[0].q.close(), (f) => f.start()],
   ["the store is full", (f) => setFull(f.world, true), (f) => setFull(f.world, false)],
-]) {
+] as const) {
   test(`if ${name} during the claim, the task waits and keeps its attempts`, async () => {
     const f = await waitingWorkflow();
     const count = f.stored("a/")[0].value;
