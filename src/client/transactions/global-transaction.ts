@@ -164,7 +164,7 @@ export class RunningTransaction implements GlobalTransaction {
   }
 
   #callsTo({ name }: Participant<object>): Pick<InFlightCalls, "run"> {
-    return { run: (call) => this.#calls.run(() => this.#context.waits.track(name, call())) };
+    return { run: (call) => this.#calls.run(() => this.#context.waits.track(name, call(), "work")) };
   }
 
   #submissionsTo(store: Store): Submissions {

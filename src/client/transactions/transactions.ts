@@ -193,7 +193,7 @@ export class Transactions implements AsyncDisposable {
     using turns = new TransactionTurns(this.#store);
     for (let attempt = 1; ; attempt++) {
       try {
-        return await this.#runAttempt(work, protocol, ctx, endsAt);
+        return await this.#runAttempt(work, protocol, ctx, endsAt, timeoutMs);
       } catch (error) {
         const isConflict = hasCode(error, "TRANSACTION_ABORTED") && hasCode((error as Error).cause, "CONFLICT");
         if (!isConflict || attempt === attempts || ctx.isDone) throw error;
@@ -326,6 +326,7 @@ export class Transactions implements AsyncDisposable {
     protocol: "2pc" | "3pc",
     ctx: OperationContext,
     endsAt: number,
+    timeoutMs: number,
   ): Promise<T> {
     const attempt = await this.#begin(protocol, ctx);
     const { name } = attempt;
@@ -338,7 +339,7 @@ export class Transactions implements AsyncDisposable {
     };
     const startedAt = this.#store.clock.now();
     const since = this.#store.clock.wallClock();
-    const waits = new ParticipantWaits(ctx);
+    const waits = new ParticipantWaits(ctx, timeoutMs);
     const tx = new RunningTransaction({
       name,
       ctx,
@@ -373,7 +374,14 @@ export class Transactions implements AsyncDisposable {
       decided.outcome === "aborted" && rejection !== null ? { ...decided, cause: rejection.error } : decided;
     const unanswered = waits.unanswered(result.cause, run.pending);
     const partial = result.outcome === "aborted" ? tx.partialCommit(result.cause, unanswered) : null;
-    this.#recordResult(name, partial === null ? result : { outcome: "unknown", cause: partial }, run, startedAt);
+    const failed = result.outcome === "committed" ? [] : waits.failed(result.cause, run.pending);
+    this.#recordResult(
+      name,
+      partial === null ? result : { outcome: "unknown", cause: partial },
+      run,
+      startedAt,
+      failed,
+    );
     if (partial !== null) throw partial;
     switch (result.outcome) {
       case "unknown":
@@ -417,12 +425,27 @@ export class Transactions implements AsyncDisposable {
     return transactionAborted(error);
   }
 
-  #recordResult(name: TransactionName, { outcome, cause }: CommitResult, { votes }: Commit, startedAt: number): void {
+  #recordResult(
+    name: TransactionName,
+    { outcome, cause }: CommitResult,
+    { votes }: Commit,
+    startedAt: number,
+    failed: readonly string[],
+  ): void {
     const { clock } = this.#store;
     const tookMs = clock.now() - startedAt;
     this.#counts[outcome] += 1;
     const note = isError(cause) ? cause.message : "";
-    this.#outcomeLog.add({ name, outcome, at: clock.wallClock(), by: "coordinator", votes, tookMs, note });
+    this.#outcomeLog.add({
+      name,
+      outcome,
+      at: clock.wallClock(),
+      by: "coordinator",
+      votes,
+      tookMs,
+      note,
+      ...(failed.length > 0 && { failed }),
+    });
     const store = this.#store;
     publishDiagnostic(store, "quorate:transaction:ended", () => ({
       store,

@@ -1,31 +1,54 @@
-/** Tracks which participants one attempt of a transaction is waiting for, so that the error of a timeout can name them. */
+/**
+ * Tracks which participants one attempt of a transaction is waiting for, and which have failed, so that the error of a
+ * timeout and the audit log can name them.
+ */
 
 import { isError } from "../../../errors.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { KV } from "../names.ts";
 
 /** Bounds the search through an error's causes, which may form a cycle. */
 const MAX_CAUSES = 8;
+/** A call that begins with less time than this, and with less than a third of the timeout, may fail in a healthy participant. */
+const FAIR_TIME_MS = 2_000;
+/** The errors of a handle's call that are no response to the application's request. */
+const OUTAGES = ["UNAVAILABLE", "TIMEOUT", "NO_INSTANCE", "EXHAUSTED", "UNAUTHENTICATED", "BAD_ANSWER"];
+/** The errors of the protocol's calls that the application or another transaction can cause. */
+const REFUSALS = ["CONFLICT", "REFUSED", "DATABASE_REFUSED", "INVALID_ARGUMENT", "BRANCH_OVER", "ABORTED"];
 
 export class ParticipantWaits {
   readonly #ctx: OperationContext;
   /** The calls in flight. The set stops changing when the transaction's context ends, because that cancels them. */
-  readonly #calls = new Set<{ readonly participant: string }>();
+  readonly #calls = new Set<{ readonly participant: string; readonly hadTime: boolean }>();
   /** Calls have timeouts of their own, which can expire just before the transaction's, or long before. */
   readonly #pendingAt = new WeakMap<Error, readonly string[]>();
+  readonly #failed = new Set<string>();
+  readonly #fairTimeMs: number;
 
-  constructor(ctx: OperationContext) {
+  /** @param timeoutMs the timeout of the transaction, with all its attempts */
+  constructor(ctx: OperationContext, timeoutMs: number) {
     this.#ctx = ctx;
+    this.#fairTimeMs = Math.min(FAIR_TIME_MS, timeoutMs / 3);
   }
 
-  /** Counts the participant as pending until `response` settles. Returns `response`. */
-  track<T>(participant: string, response: Promise<T>): Promise<T> {
+  /**
+   * Counts the participant as pending until `response` settles. Returns `response`.
+   * @param caller `work` for a call of the participant's handle
+   */
+  track<T>(participant: string, response: Promise<T>, caller: "protocol" | "work" = "protocol"): Promise<T> {
     if (this.#ctx.isDone) return response;
-    const call = { participant };
+    const call = { participant, hadTime: this.#ctx.remainingMs >= this.#fairTimeMs };
     this.#calls.add(call);
     const settle = (error: unknown): void => {
       if (this.#ctx.isDone) return;
       // Several calls can fail with one error. The first sees them all as pending.
       if (isError(error) && isTimeout(error) && !this.#pendingAt.has(error)) this.#pendingAt.set(error, this.#pending);
+      if (
+        isError(error) &&
+        call.hadTime &&
+        (caller === "work" ? hasCode(error, ...OUTAGES) : !hasCode(error, ...REFUSALS))
+      )
+        this.#failed.add(participant);
       this.#calls.delete(call);
     };
     Promise.resolve(response).then(() => settle(null), settle);
@@ -42,6 +65,18 @@ export class ParticipantWaits {
     const atDeadline = (reason === null ? isDone : isTimeout(reason)) ? pending : [];
     const atFailure = causesOf(cause).flatMap((error) => this.#pendingAt.get(error) ?? []);
     return [...new Set([...atFailure, ...atDeadline])];
+  }
+
+  /**
+   * Returns the participants that made the attempt fail: by an error that is no conflict or refusal, or by not responding.
+   * The coordinator's own store is never one. It holds the audit log, so a recorded timeout is usually a wait for a lock.
+   * @param pending as for `unanswered`
+   */
+  failed(cause: unknown, pending?: readonly string[]): readonly string[] {
+    if (causesOf(cause).some((error) => hasCode(error, "CONFLICT"))) return [];
+    const slow = [...this.#calls].filter(({ hadTime }) => hadTime).map(({ participant }) => participant);
+    const silent = this.unanswered(cause, pending).filter((name) => slow.includes(name) || pending?.includes(name));
+    return [...new Set([...this.#failed, ...silent])].filter((name) => name !== KV);
   }
 
   get #pending(): readonly string[] {

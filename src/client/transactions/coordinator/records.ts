@@ -79,6 +79,8 @@ export interface AuditEntry {
   readonly tookMs: number | null;
   /** The cause of an abort or an unknown outcome, or the operator's reason for the decision. */
   readonly note: string;
+  /** The participants that failed or did not respond. Absent for conflicts and refusals, and in entries of 0.8. */
+  readonly failed?: readonly string[];
 }
 
 export function slotKey(slot: string): ByteString {
