@@ -23,7 +23,12 @@ interface LineChartProps {
   readonly incompleteAfter?: number;
 }
 
-export function LineChart({
+export function LineChart(props: LineChartProps): ReactNode {
+  const hasData = props.series.some(({ values }) => values.some((value) => value !== null));
+  return hasData ? <Lines {...props} /> : <div className="muted">No measurements yet.</div>;
+}
+
+function Lines({
   label,
   times,
   series,

@@ -87,14 +87,27 @@ function DatabaseStats({ database }: { database: NonNullable<ClusterView["databa
   );
 }
 
+export function MembersStat({ cluster }: { cluster: ClusterView }): ReactNode {
+  const { members } = cluster;
+  const statuses = members.flatMap(({ status }) => status ?? []);
+  // Without any leader, the number that respond shows how far the cluster is from a quorum.
+  const leaderless = cluster.leaderless?.length ?? 0;
+  const cutOff = leaderless < statuses.length ? leaderless : 0;
+  return (
+    <Stat
+      label="Members"
+      value={`${statuses.length - cutOff} of ${members.length}`}
+      tone={leaderless > 0 || members.some(({ error }) => error !== null) ? "warn" : "good"}
+      hint={cutOff > 0 ? `${cutOff} more without a leader` : "responding"}
+    />
+  );
+}
+
 export function ClusterStats({ cluster }: { cluster: ClusterView }): ReactNode {
   if (cluster.database !== undefined) return <DatabaseStats database={cluster.database} />;
   const { members } = cluster;
   const leader = members.find(({ id }) => id === cluster.leader);
   const statuses = members.flatMap(({ status }) => status ?? []);
-  // Without any leader, the number that respond shows how far the cluster is from a quorum.
-  const leaderless = cluster.leaderless?.length ?? 0;
-  const cutOff = leaderless < statuses.length ? leaderless : 0;
   const alarms = alarmsOf(cluster);
   const size = highest(cluster, "sizeBytes");
   const quota = Math.min(...statuses.map(({ quotaBytes }) => quotaBytes ?? Infinity));
@@ -106,12 +119,7 @@ export function ClusterStats({ cluster }: { cluster: ClusterView }): ReactNode {
         tone={leader ? undefined : "bad"}
         hint={`Term ${highest(cluster, "term")}`}
       />
-      <Stat
-        label="Members"
-        value={`${statuses.length - cutOff} of ${members.length}`}
-        tone={leaderless > 0 || members.some(({ error }) => error !== null) ? "warn" : "good"}
-        hint={cutOff > 0 ? `${cutOff} more without a leader` : "responding"}
-      />
+      <MembersStat cluster={cluster} />
       <Stat
         label="Revision"
         value={formatCount(highest(cluster, "revision"))}

@@ -1,9 +1,9 @@
 /** The home page. */
 import type { ReactNode } from "react";
 import type { Overview } from "../../src/dashboard/routes/overview.ts";
+import type { Usage } from "../../src/dashboard/routes/usage.ts";
 import {
   Card,
-  Empty,
   formatBounded,
   formatCount,
   formatDuration,
@@ -20,6 +20,7 @@ import {
 import { usePolled } from "../live.ts";
 import { Attention } from "./attention.tsx";
 import { Alarms, alarmsOf, ClusterStats } from "./cluster.tsx";
+import { isUsed, Unused, UsageCards, UsageStats } from "./usage.tsx";
 import { Activity } from "./work/activity.tsx";
 import { OutageNotice } from "./work/outages.tsx";
 import { Count, OneLine, StatusBadge, WorkerCount, WorkLink } from "./work/parts.tsx";
@@ -29,6 +30,7 @@ const INTERVAL_MS = 5_000;
 
 export function OverviewPage(): ReactNode {
   const work = usePolled<Overview>("getOverview", {}, INTERVAL_MS);
+  const usage = usePolled<Usage>("getOverview", { usage: true }, INTERVAL_MS);
   const cluster = useLive("getCluster", {});
   const hasAlarm = cluster.data !== undefined && alarmsOf(cluster.data).length > 0;
   const lacksWorkers = (work.data?.lackingWorker ?? 0) > 0 || work.data?.outages !== undefined;
@@ -36,17 +38,25 @@ export function OverviewPage(): ReactNode {
     <Page title="Overview">
       {cluster.data && <Alarms cluster={cluster.data} />}
       <Attention hasOtherProblem={hasAlarm || lacksWorkers} />
-      <Loaded live={work}>
-        {(overview) => (
-          <>
-            <Totals overview={overview} />
-            {overview.denied !== "task" && <Activity />}
-            <Backlog overview={overview} />
-            <Failures overview={overview} />
-            {overview.deadLetterQueues.length > 0 && <DeadLetters overview={overview} />}
-          </>
-        )}
+      {work.data && <WorkNotices overview={work.data} />}
+      <Loaded live={usage}>
+        {(data) =>
+          isUsed(data) ? (
+            <>
+              <UsageStats usage={data} cluster={cluster.data} work={work.data} />
+              <UsageCards usage={data} />
+            </>
+          ) : (
+            work.data && !hasWork(work.data) && <Unused />
+          )
+        }
       </Loaded>
+      {/* One notice of a lost connection is enough. */}
+      {usage.error?.isDisconnected ? (
+        work.data && <Work overview={work.data} />
+      ) : (
+        <Loaded live={work}>{(overview) => <Work overview={overview} />}</Loaded>
+      )}
       <h2>
         <a href={href("cluster")}>Cluster status</a>
       </h2>
@@ -55,10 +65,30 @@ export function OverviewPage(): ReactNode {
   );
 }
 
-function Totals({ overview }: { overview: Overview }): ReactNode {
-  const { waiting, running, failedTasks, deadLetters, lowerBounds, lackingWorker, outages, limitedTo, denied } =
-    overview;
-  const notReady = waiting - overview.backlogTotal;
+function hasWork({ taskTypes, queues }: Overview): boolean {
+  return taskTypes + queues > 0;
+}
+
+function Work({ overview }: { overview: Overview }): ReactNode {
+  const { taskTypes, queues, backlog, failures, deadLetterQueues } = overview;
+  if (!hasWork(overview)) return null;
+  return (
+    <>
+      <h2>
+        <a href={href(taskTypes > 0 ? "tasks" : "queues")}>
+          {taskTypes === 0 ? "Queues" : queues === 0 ? "Tasks" : "Tasks and queues"}
+        </a>
+      </h2>
+      <Totals overview={overview} />
+      {taskTypes > 0 && <Activity />}
+      {backlog.length > 0 && <Backlog overview={overview} />}
+      {failures.length > 0 && <Failures overview={overview} />}
+      {deadLetterQueues.length > 0 && <DeadLetters overview={overview} />}
+    </>
+  );
+}
+
+function WorkNotices({ overview: { lackingWorker, outages, limitedTo, denied } }: { overview: Overview }): ReactNode {
   return (
     <>
       {lackingWorker > 0 && (
@@ -76,30 +106,41 @@ function Totals({ overview }: { overview: Overview }): ReactNode {
       )}
       {denied && <Notice>You may not read {denied === "task" ? "tasks" : "queues"}, so they are not included.</Notice>}
       {limitedTo && <Notice>Only the first {formatCount(limitedTo)} task types and queues are included.</Notice>}
-      <Stats>
-        <Stat
-          label="Backlog"
-          value={formatBounded(overview.backlogTotal, overview.isBacklogLowerBound)}
-          hint={
-            notReady > 0
-              ? `excludes ${formatBounded(notReady, lowerBounds.includes("waiting"))} blocked or not yet due`
-              : "ready tasks and messages"
-          }
-        />
-        <Stat label="Running" value={formatCount(running)} hint="held by workers" />
+    </>
+  );
+}
+
+function Totals({ overview }: { overview: Overview }): ReactNode {
+  const { waiting, running, failedTasks, deadLetters, lowerBounds, taskTypes, queues } = overview;
+  const notReady = waiting - overview.backlogTotal;
+  return (
+    <Stats>
+      <Stat
+        label="Backlog"
+        value={formatBounded(overview.backlogTotal, overview.isBacklogLowerBound)}
+        hint={
+          notReady > 0
+            ? `excludes ${formatBounded(notReady, lowerBounds.includes("waiting"))} blocked or not yet due`
+            : "ready tasks and messages"
+        }
+      />
+      <Stat label="Running" value={formatCount(running)} hint="held by workers" />
+      {taskTypes > 0 && (
         <Stat
           label="Failed tasks"
           value={formatBounded(failedTasks, lowerBounds.includes("failed"))}
           tone={failedTasks > 0 ? "bad" : undefined}
         />
+      )}
+      {queues > 0 && (
         <Stat
           label="Dead letters"
           value={formatCount(deadLetters)}
           tone={deadLetters > 0 ? "bad" : undefined}
           hint="in queues"
         />
-      </Stats>
-    </>
+      )}
+    </Stats>
   );
 }
 
@@ -111,7 +152,6 @@ function Backlog({ overview: { backlog, backlogCount } }: { overview: Overview }
         label="Backlog"
         rows={backlog}
         rowKey={({ kind, name }) => `${kind} ${name}`}
-        empty={<Empty title="No backlog">No task or message is waiting for a worker.</Empty>}
         columns={[
           { header: "Task type or queue", cell: (row) => <WorkLink {...row} /> },
           { header: "Status", cell: (row) => <StatusBadge {...row} /> },
@@ -140,7 +180,6 @@ function Failures({ overview: { failures } }: { overview: Overview }): ReactNode
         label="Recent failures"
         rows={failures}
         rowKey={({ type, id }) => JSON.stringify([type, id])}
-        empty={<Empty title="No failed tasks">Failed tasks are kept for keepMs, one day by default.</Empty>}
         columns={[
           {
             header: "Task",

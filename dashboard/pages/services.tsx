@@ -1,4 +1,5 @@
 import type { ReactNode } from "react";
+import type { ServiceSummary } from "../../src/dashboard/routes/usage.ts";
 import {
   Badge,
   Card,
@@ -33,11 +34,11 @@ function ServiceList({ prefix }: { prefix: string | undefined }): ReactNode {
       }
     >
       <Loaded live={live}>
-        {({ rows, next }) => (
+        {({ rows, next, missing }) => (
           <Card>
             <Table
               label="Services"
-              rows={rows}
+              rows={[...missing.map((service) => ({ ...service, instances: 0, up: 0, zones: [], tags: [] })), ...rows]}
               rowKey={({ name }) => name}
               empty={
                 <Empty title={prefix ? "No services match" : "No services"}>
@@ -46,7 +47,7 @@ function ServiceList({ prefix }: { prefix: string | undefined }): ReactNode {
               }
               columns={[
                 { header: "Name", cell: ({ name }) => <a href={href("services", { name })}>{name}</a> },
-                { header: "Health", cell: health },
+                { header: "Health", cell: (row) => <Health {...row} /> },
                 { header: "Zones", cell: ({ zones }) => zones.join(", ") || "–" },
                 { header: "Tags", cell: ({ tags }) => tagList(tags) },
                 { header: "Instances up", numeric: true, cell: ({ up, instances }) => `${up} of ${instances}` },
@@ -108,7 +109,14 @@ function Instances({ name }: { name: string }): ReactNode {
   );
 }
 
-function health({ up, instances }: { up: number; instances: number }): ReactNode {
+export function Health({ up, instances, lastSeenAt }: ServiceSummary): ReactNode {
+  if (lastSeenAt !== undefined)
+    return (
+      <>
+        <Badge tone="warn">No instances</Badge>{" "}
+        <span className="muted">last seen at {new Date(lastSeenAt).toTimeString().slice(0, 8)}</span>
+      </>
+    );
   if (up === 0) return <Badge tone="bad">Unavailable</Badge>;
   return up < instances ? <Badge tone="warn">Degraded</Badge> : <Badge tone="good">Healthy</Badge>;
 }

@@ -1,11 +1,13 @@
 import type { ReactNode } from "react";
 import type { TransactionView } from "../../src/index.ts";
-import { Badge, Card, Empty, formatCount, Loaded, Page, Table, Time, useLive } from "../components/index.ts";
+import { Badge, Card, Empty, formatCount, Loaded, Notice, Page, Table, Time, useLive } from "../components/index.ts";
+import { OutcomeChart, Participants } from "./outcomes.tsx";
 
 export function TransactionsPage(): ReactNode {
   const live = useLive("listTransactions", {});
   return (
     <Page title="Transactions">
+      <RecentOutcomes />
       <Loaded live={live}>
         {({ rows, total }) => (
           <>
@@ -49,6 +51,34 @@ export function TransactionsPage(): ReactNode {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function RecentOutcomes(): ReactNode {
+  const live = useLive("listTransactions", { outcomes: true });
+  if (live.error?.status === 403)
+    return (
+      <Notice>
+        Outcomes and failing participants are not shown, because you may not read <code>txn/audit/</code>.
+      </Notice>
+    );
+  return (
+    <Loaded live={live}>
+      {({ outcomes }) =>
+        outcomes && (
+          <>
+            <OutcomeChart title="Outcomes" outcomes={outcomes} />
+            <Participants outcomes={outcomes} />
+            <span className="muted">
+              These figures come from the end of the audit log, and count each attempt when it ends. They leave out
+              sagas, decisions by recovery or an operator, attempts that reached no participant, clients whose log is
+              off, and what a process could not write before it crashed or while the store was down. Clients of 0.8 do
+              not name the participant that failed.
+            </span>
+          </>
+        )
+      }
+    </Loaded>
   );
 }
 

@@ -1,16 +1,17 @@
 /** Looks for what needs an operator's attention. Each check has bounded reads, and fails independently of the others. */
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { surveyOwnership } from "../../client/coordination/partitions/ownership.ts";
-import { instancesByService } from "../../client/discovery/registry/instance-snapshot.ts";
-import { ALL_SERVICES, parseServiceKey } from "../../client/discovery/registry/keys.ts";
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { OWNERS, SLOTS } from "../../client/transactions/coordinator/records.ts";
 import { BRANCHES } from "../../client/transactions/store/layout.ts";
 import { isError } from "../../errors.ts";
+import type { Quorate } from "../../index.ts";
 import { isUnauthenticated } from "../identity.ts";
 import type { Context } from "../route.ts";
 import { type FailingStepRow, getActivity } from "./activity.ts";
 import { getCluster } from "./cluster.ts";
+import { readOutcomes } from "./outcomes.ts";
+import { MAX_SERVICE_KEYS, missingServices, surveyServices } from "./service-survey.ts";
 import { stepAttempts } from "./step-attempts.ts";
 import { listStuckSagas, type SagaName } from "./transactions.ts";
 import { MAX_NAMES } from "./work-lists.ts";
@@ -47,57 +48,112 @@ const GRACE_MS = 10_000;
 const IN_DOUBT_MS = 60_000;
 const MIN_STEP_FAILURES = 3;
 const RECENT_FAILURE_MS = 300_000;
+const CLUSTER = "The cluster";
 const MAX_KEYS = 2_000;
 const MAX_FINDINGS = 100;
 
-const CHECKS: readonly (Omit<Check, keyof Result> & { readonly run: (context: Context) => Promise<Result> })[] = [
-  { name: "Members", page: "cluster", run: checkMembers },
-  { name: "Transactions", page: "transactions", run: checkTransactions },
-  { name: "Sagas", page: "sagas", run: (context) => checkSagas("saga", context) },
-  { name: "Try-confirm-cancel", page: "sagas", params: { kind: "tcc" }, run: (context) => checkSagas("tcc", context) },
-  { name: "Services", page: "services", run: checkServices },
-  { name: "Partitions", page: "partitions", run: checkPartitions },
-  { name: "Steps", page: "tasks", run: checkSteps },
+type Part = (context: Context) => Promise<Result>;
+
+const CHECKS: readonly (Omit<Check, keyof Result> & { readonly parts: readonly Part[] })[] = [
+  { name: "Members", page: "cluster", parts: [checkMembers] },
+  { name: "Transactions", page: "transactions", parts: [checkParticipants, checkTransactions].map(bounded) },
+  { name: "Sagas", page: "sagas", parts: [bounded((context) => checkSagas("saga", context))] },
+  {
+    name: "Try-confirm-cancel",
+    page: "sagas",
+    params: { kind: "tcc" },
+    parts: [bounded((context) => checkSagas("tcc", context))],
+  },
+  { name: "Services", page: "services", parts: [bounded(checkServices)] },
+  { name: "Partitions", page: "partitions", parts: [bounded(checkPartitions)] },
+  { name: "Steps", page: "tasks", parts: [bounded(checkSteps)] },
 ];
+
+/** By client: what the members last reported, if that was a lost quorum. */
+const lostQuorums = new WeakMap<Quorate, readonly Finding[]>();
 
 export function runChecks(context: Context): Promise<Check[]> {
   return Promise.all(
-    CHECKS.map(async ({ run, ...check }): Promise<Check> => {
-      using ctx = new OperationContext(context.q.store.clock, { ...context.call, timeoutMs: TIMEOUT_MS });
-      try {
-        // A check that times out is aborted with the request, once the response is sent.
-        const { findings, unknown } = await ctx.race(run(context));
-        const excess = findings.length > MAX_FINDINGS ? `only ${MAX_FINDINGS} of ${findings.length} are tracked` : null;
-        return { ...check, findings: findings.slice(0, MAX_FINDINGS), unknown: unknown ?? excess };
-      } catch (error) {
-        if (isUnauthenticated(error) || !isError(error)) throw error;
-        return { ...check, findings: [], unknown: reasonOf(error) };
-      }
+    CHECKS.map(async ({ parts, ...check }): Promise<Check> => {
+      const results = await Promise.all(parts.map((part) => part(context)));
+      const findings = results.flatMap((result) => result.findings);
+      const unknown = results.find((result) => result.unknown !== null)?.unknown;
+      const excess = findings.length > MAX_FINDINGS ? `only ${MAX_FINDINGS} of ${findings.length} are tracked` : null;
+      return { ...check, findings: findings.slice(0, MAX_FINDINGS), unknown: unknown ?? excess };
     }),
   );
 }
 
-function reasonOf(error: Error): string {
+function bounded(part: Part): Part {
+  return (context) =>
+    withTimeout(part, context).catch((error: unknown) => ({ findings: [], unknown: reasonOf(error) }));
+}
+
+async function withTimeout(part: Part, context: Context): Promise<Result> {
+  using ctx = new OperationContext(context.q.store.clock, { ...context.call, timeoutMs: TIMEOUT_MS });
+  // A check that times out is aborted with the request, once the response is sent.
+  return await ctx.race(part(context));
+}
+
+function reasonOf(error: unknown): string {
+  if (isUnauthenticated(error) || !isError(error)) throw error;
   const { message } = error;
   if (hasCode(error, "PERMISSION_DENIED")) return "you may not read them";
   return hasCode(error, "TIMEOUT") ? `the store did not respond in ${TIMEOUT_MS / 1_000} s` : message;
 }
 
+/** A cluster without a quorum does not always report its status in time, and that must not end its incident. */
 async function checkMembers(context: Context): Promise<Result> {
-  if (context.q.store.databaseServer !== undefined) return { findings: [], unknown: null };
-  const { members, leader, leaderless = [] } = await getCluster.run({}, context);
+  const { q } = context;
+  if (q.store.databaseServer !== undefined) return { findings: [], unknown: null };
+  try {
+    const result = await withTimeout(readMembers, context);
+    if (result.findings.some(({ subject }) => subject === CLUSTER)) lostQuorums.set(q, result.findings);
+    else lostQuorums.delete(q);
+    return result;
+  } catch (error) {
+    const unknown = reasonOf(error);
+    if (!hasCode(error, "TIMEOUT", "UNAVAILABLE")) return { findings: [], unknown };
+    const problem = "does not respond: it has lost its quorum, or the dashboard cannot reach it";
+    return { findings: lostQuorums.get(q) ?? [{ subject: CLUSTER, problem, graceMs: GRACE_MS }], unknown };
+  }
+}
+
+async function readMembers(context: Context): Promise<Result> {
+  const { members, leader, readMs, leaderless = [] } = await getCluster.run({}, context);
   const findings: Finding[] = [];
   const add = (subject: string, problem: string): number => findings.push({ subject, problem, graceMs: GRACE_MS });
   const hasLeader = leader !== null || members.some(({ status }) => status?.isLeader === true);
   const uncontacted = members.filter(({ status, error }) => status === null && error === null).length;
+  const voters = members.filter(({ isLearner }) => !isLearner);
+  const reachable = voters.filter(({ error }) => error === null).length;
+  const hasMajority = 2 * reachable > voters.length;
+  const quorum = hasMajority ? "" : `. It has lost its quorum: ${reachable} of ${voters.length} members respond`;
   if (!hasLeader && uncontacted === 0)
-    add("The cluster", "has no leader, and cannot accept writes until a majority of its members elect one");
+    add(CLUSTER, `has no leader, and cannot accept writes until a majority of its members elect one${quorum}`);
+  // A member can still name the leader that it last knew.
+  else if (!hasMajority && readMs === null) add(CLUSTER, `cannot accept writes${quorum}`);
   for (const { id, name, error } of members) {
     if (error !== null) add(`Member ${name || id}`, `is unreachable: ${error}`);
     else if (leaderless.includes(id))
       add(`Member ${name || id}`, "reports no leader. Check its peer connections before you restart another member");
   }
   return { findings, unknown: uncontacted > 0 ? `${uncontacted} of ${members.length} were not contacted` : null };
+}
+
+async function checkParticipants(context: Context): Promise<Result> {
+  const { participants } = await readOutcomes(context);
+  const missing = new Set(missingServices(context.q).map(({ name }) => name));
+  const findings = participants
+    .filter(({ isFailing }) => isFailing)
+    .map(({ name, consecutive, lastFailure }) => ({
+      subject: `Participant ${name}`,
+      problem:
+        `has failed its last ${consecutive} transactions` +
+        (missing.has(name) ? `, and the service ${name} has no instance` : "") +
+        (lastFailure?.error ? `. Latest error: ${lastFailure.error}` : ""),
+    }));
+  return { findings, unknown: null };
 }
 
 async function checkTransactions({ q, call }: Context): Promise<Result> {
@@ -125,17 +181,16 @@ async function checkSagas(kind: SagaName["kind"], context: Context): Promise<Res
   return { findings, unknown: next === null ? null : "only the first page was read" };
 }
 
-async function checkServices({ q, call }: Context): Promise<Result> {
-  const { all } = await readNamed(q.store, { all: getPrefixOp(ALL_SERVICES, { limit: MAX_KEYS, maxCount: 0 }) }, call);
-  const partlyRead = all.more ? parseServiceKey(all.kvs.at(-1)?.key ?? "")?.service : undefined;
-  const findings = [...instancesByService(all.kvs)].flatMap(([name, instances]): Finding[] => {
+async function checkServices(context: Context): Promise<Result> {
+  const { services, isTruncated } = await surveyServices(context);
+  const findings = [...services].flatMap(([name, instances]): Finding[] => {
     // Draining and maintenance are deliberate.
     const down = instances.filter(({ state }) => state === "down").length;
-    if (name === partlyRead || down === 0 || instances.some(({ state }) => state === "up")) return [];
+    if (down === 0 || instances.some(({ state }) => state === "up")) return [];
     const problem = `has no healthy instance (${down} down)`;
     return [{ subject: `Service ${name}`, problem, params: { name }, graceMs: GRACE_MS }];
   });
-  return { findings, unknown: all.more ? `only the first ${MAX_KEYS} keys were read` : null };
+  return { findings, unknown: isTruncated ? `only the first ${MAX_SERVICE_KEYS} keys were read` : null };
 }
 
 async function checkPartitions({ q, call }: Context): Promise<Result> {

@@ -1,4 +1,4 @@
-/** Defines the route of the home page: what needs attention, totals, the largest backlogs and the latest failures. */
+/** Defines the route of the home page: what needs attention, what the store is used for, totals, the largest backlogs and the latest failures. */
 
 import * as is from "../../shared/arguments/rules.ts";
 import { tasksToShow } from "../encryption.ts";
@@ -6,6 +6,7 @@ import { type Context, type Query, query } from "../route.ts";
 import { type Check, runChecks } from "./attention.ts";
 import { queueRow } from "./queues.ts";
 import { type TaskRow, taskRow, typeRow } from "./tasks.ts";
+import { readUsage, type Usage } from "./usage.ts";
 import { MAX_NAMES, mapBatched, namesOf, readableKinds, type WorkerStatus } from "./work-lists.ts";
 
 export interface BacklogRow extends WorkerStatus {
@@ -27,6 +28,9 @@ export interface BacklogRow extends WorkerStatus {
 }
 
 export interface Overview {
+  /** The numbers of task types and of queues that the totals cover. */
+  readonly taskTypes: number;
+  readonly queues: number;
   readonly waiting: number;
   /** The sum of `BacklogRow.backlog`. */
   readonly backlogTotal: number;
@@ -56,9 +60,12 @@ const ROWS = 10;
 const OUTAGES = 3;
 
 /** The page requests `attention` separately, because it needs the checks most when the totals cannot be read. */
-export const getOverview: Query<{ attention?: boolean }, Overview | Check[]> = query(
-  { attention: is.boolean },
-  async ({ attention }, context) => (attention === true ? await runChecks(context) : await readTotals(context)),
+export const getOverview: Query<{ attention?: boolean; usage?: boolean }, Overview | Check[] | Usage> = query(
+  { attention: is.boolean, usage: is.boolean },
+  async ({ attention, usage }, context) => {
+    if (attention === true) return await runChecks(context);
+    return usage === true ? await readUsage(context) : await readTotals(context);
+  },
 );
 
 async function readTotals(context: Context): Promise<Overview> {
@@ -119,6 +126,8 @@ async function readTotals(context: Context): Promise<Overview> {
   const outages = all.filter(({ outage }) => outage !== undefined).sort((a, b) => b.backlog - a.backlog);
   const failing = types.filter(({ failed }) => failed > 0).map(({ name }) => name);
   return {
+    taskTypes: types.length,
+    queues: queues.length,
     waiting: total(all, "waiting"),
     backlogTotal: total(all, "backlog"),
     isBacklogLowerBound: all.some((row) => row.isBacklogLowerBound),

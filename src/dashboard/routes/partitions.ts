@@ -32,7 +32,7 @@ export async function partitionSets(listing: Listing, context: Context): Promise
   return { rows: rows.filter((row) => row !== null).map(summaryOf), next };
 }
 
-function summaryOf({ failures, ...counts }: Ownership): PartitionsView {
+export function summaryOf({ failures, ...counts }: Ownership): PartitionsView {
   return failures.size === 0 ? counts : { ...counts, failing: failures.size };
 }
 

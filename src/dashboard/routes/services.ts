@@ -3,6 +3,8 @@ import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Query, query } from "../route.ts";
 import { LISTING, type Listing, namedObjects, type Paged } from "./key-tree.ts";
+import { type MissingService, surveyServices } from "./service-survey.ts";
+import { nullIfDenied } from "./usage.ts";
 
 interface ServiceRow {
   readonly name: string;
@@ -14,17 +16,26 @@ interface ServiceRow {
 
 const PAGE_SIZE = 50;
 
-export const listServices: Query<Listing, Paged<ServiceRow>> = query(LISTING, (listing, context) =>
-  namedObjects(context, "service", listing, async (name) => {
-    const all = await context.q.services.instances(name, { states: "all" }, context.call);
-    return {
-      name,
-      instances: all.length,
-      up: all.filter(({ state }) => state === "up").length,
-      zones: [...new Set(all.flatMap(({ zone }) => zone ?? []))].sort(),
-      tags: [...new Set(all.flatMap(({ tags }) => tags))].sort(),
-    };
-  }),
+/** The first page also has the services that this dashboard has seen recently, and that have no instance now. */
+export const listServices: Query<Listing, Paged<ServiceRow> & { missing: readonly MissingService[] }> = query(
+  LISTING,
+  async (listing, context) => {
+    const survey = listing.cursor === undefined ? await surveyServices(context).catch(nullIfDenied) : null;
+    const page = await namedObjects(context, "service", listing, async (name) => {
+      const all = await context.q.services.instances(name, { states: "all" }, context.call);
+      return {
+        name,
+        instances: all.length,
+        up: all.filter(({ state }) => state === "up").length,
+        zones: [...new Set(all.flatMap(({ zone }) => zone ?? []))].sort(),
+        tags: [...new Set(all.flatMap(({ tags }) => tags))].sort(),
+      };
+    });
+    const missing = (survey?.missing ?? []).filter(
+      ({ name }) => name.startsWith(listing.prefix ?? "") && !page.rows.some((row) => row.name === name),
+    );
+    return { ...page, missing };
+  },
 );
 
 /** Lists the instances of a service, unhealthy ones first. */

@@ -2,9 +2,10 @@
 import type { CallOptions, Entry, Kv, Quorate, SagaStatus, SagaType, TransactionView } from "../../index.ts";
 import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { type Action, action, type NoInput, type Query, query } from "../route.ts";
+import { type Action, action, type Query, query } from "../route.ts";
 import { escapeBytes, unescapeBytes } from "./escaped-bytes.ts";
 import type { Paged } from "./key-tree.ts";
+import { type Outcomes, readOutcomes } from "./outcomes.ts";
 
 export interface SagaName {
   readonly kind: "saga" | "tcc";
@@ -26,13 +27,15 @@ const MAX_SCANNED = 5_000;
 /** Whether a definition matches is the same for all sagas of a shape, so this many that are not stuck clear the rest. */
 const MAX_PROBES = 3;
 
-export const listTransactions: Query<NoInput, { rows: TransactionView[]; total: number }> = query(
-  {},
-  async (_input, { q, call }) => {
-    const all = await q.transactions.list(call);
-    return { rows: all.slice(0, MAX_ROWS), total: all.length };
-  },
-);
+/** With `outcomes`, it reads the audit log instead. The list asks participants, and must not delay naming one that hangs. */
+export const listTransactions: Query<
+  { outcomes?: boolean },
+  { rows: TransactionView[]; total: number; outcomes?: Outcomes }
+> = query({ outcomes: is.boolean }, async ({ outcomes }, context) => {
+  if (outcomes === true) return { rows: [], total: 0, outcomes: await readOutcomes(context) };
+  const all = await context.q.transactions.list(context.call);
+  return { rows: all.slice(0, MAX_ROWS), total: all.length };
+});
 
 export const listStuckSagas: Query<{ kind: SagaName["kind"]; cursor?: string }, Paged<StuckSaga>> = query(
   { kind: KIND, cursor: is.text },

@@ -1,0 +1,129 @@
+/** Finds what a store is used for, apart from tasks and queues, with the first few objects of each kind. */
+import { hasCode } from "../../client/context/operation-context.ts";
+import { surveyOwnership } from "../../client/coordination/partitions/ownership.ts";
+import { readKeys } from "../../client/kv/multi-read.ts";
+import { REALM_KEY } from "../../client/transactions/coordinator/records.ts";
+import type { Context } from "../route.ts";
+import { namedObjects } from "./key-tree.ts";
+import { getLock, type LockKind } from "./locks.ts";
+import { type Outcomes, readOutcomes } from "./outcomes.ts";
+import { type PartitionsView, summaryOf } from "./partitions.ts";
+import { surveyServices } from "./service-survey.ts";
+
+export interface Section<Row> {
+  readonly rows: readonly Row[];
+  readonly count: number;
+  /** Set if `count` and the totals cover only what was read. */
+  readonly isLowerBound: boolean;
+}
+
+export interface ServiceSummary {
+  readonly name: string;
+  readonly instances: number;
+  readonly up: number;
+  /** Set if it has no instance now. */
+  readonly lastSeenAt?: number;
+}
+
+export interface HolderSummary {
+  readonly kind: LockKind;
+  readonly name: string;
+  /** The first holder's label, or else its lease. Null if there is no holder. */
+  readonly holder: string | null;
+  readonly holders: number;
+  readonly waiters: number;
+}
+
+/** A kind is null if it is unused, or if the user may not read it. */
+export interface Usage {
+  readonly services: (Section<ServiceSummary> & Readonly<Record<"instances" | "up" | "missing", number>>) | null;
+  readonly elections: Section<HolderSummary> | null;
+  readonly locks: Section<HolderSummary> | null;
+  readonly partitions: (Section<PartitionsView> & { readonly total: number; readonly unowned: number }) | null;
+  readonly transactions: Outcomes | null;
+}
+
+const ROWS = 5;
+const MAX_LABEL = 200;
+
+export async function readUsage(context: Context): Promise<Usage> {
+  const [services, elections, locks, partitions, transactions] = await Promise.all([
+    readServices(context).catch(nullIfDenied),
+    readHolders(["election"], context),
+    readHolders(["lock", "rw", "semaphore"], context),
+    readPartitions(context),
+    readTransactions(context).catch(nullIfDenied),
+  ]);
+  return { services, elections, locks, partitions, transactions };
+}
+
+export function nullIfDenied(error: unknown): null {
+  if (hasCode(error, "PERMISSION_DENIED")) return null;
+  throw error;
+}
+
+async function readServices(context: Context): Promise<Usage["services"]> {
+  const { services, missing, isTruncated } = await surveyServices(context);
+  const all: ServiceSummary[] = [
+    ...missing.map((service) => ({ ...service, instances: 0, up: 0 })),
+    ...Array.from(services, ([name, instances]) => ({
+      name,
+      instances: instances.length,
+      up: instances.filter(({ state }) => state === "up").length,
+    })),
+  ];
+  if (all.length === 0) return null;
+  const health = ({ up, instances }: ServiceSummary): number => up / Math.max(1, instances);
+  return {
+    rows: all.sort((a, b) => health(a) - health(b) || (a.name < b.name ? -1 : 1)).slice(0, ROWS),
+    count: all.length,
+    isLowerBound: isTruncated,
+    missing: missing.length,
+    instances: all.reduce((sum, { instances }) => sum + instances, 0),
+    up: all.reduce((sum, { up }) => sum + up, 0),
+  };
+}
+
+async function readHolders(kinds: readonly LockKind[], context: Context): Promise<Section<HolderSummary> | null> {
+  const pages = await Promise.all(
+    kinds.map((kind) => namedObjects(context, kind, {}, async (name) => ({ kind, name })).catch(nullIfDenied)),
+  );
+  const names = pages.flatMap((page) => page?.rows ?? []);
+  const described = await Promise.all(
+    names.slice(0, ROWS).map(async (object): Promise<HolderSummary[]> => {
+      // An application's own keys under the prefix can have a name that is not valid.
+      const view = await getLock.run(object, context).catch((error: unknown) => {
+        if (hasCode(error, "INVALID_ARGUMENT")) return null;
+        throw error;
+      });
+      if (view === null || view.claims.length === 0) return [];
+      const first = view.claims.find(({ holds }) => holds);
+      const holder = first === undefined ? null : first.label.slice(0, MAX_LABEL) || `lease ${first.lease}`;
+      return [{ ...object, holder, holders: view.holders, waiters: view.waiters }];
+    }),
+  );
+  const rows = described.flat();
+  const count = names.length - described.length + rows.length;
+  return count === 0 ? null : { rows, count, isLowerBound: pages.some((page) => page !== null && page.next !== null) };
+}
+
+async function readPartitions({ q, call }: Context): Promise<Usage["partitions"]> {
+  const { sets, isTruncated } = await surveyOwnership(q.store, call);
+  if (sets.length === 0) return null;
+  return {
+    rows: sets
+      .toSorted((a, b) => b.unowned + b.failures.size - a.unowned - a.failures.size)
+      .slice(0, ROWS)
+      .map(summaryOf),
+    count: sets.length,
+    isLowerBound: isTruncated,
+    total: sets.reduce((sum, { count }) => sum + count, 0),
+    unowned: sets.reduce((sum, { unowned }) => sum + unowned, 0),
+  };
+}
+
+/** The first transaction creates the coordinator ID, also if the audit log is turned off. */
+async function readTransactions(context: Context): Promise<Outcomes | null> {
+  const found = await readKeys(context.q.store, [REALM_KEY], context.call);
+  return found.size === 0 ? null : await readOutcomes(context);
+}
