@@ -47,7 +47,7 @@ export function OverviewPage(): ReactNode {
               <UsageCards usage={data} />
             </>
           ) : (
-            work.data && !hasWork(work.data) && <Unused />
+            work.data && !hasWork(work.data) && <Unused cluster={cluster.data} />
           )
         }
       </Loaded>

@@ -21,12 +21,15 @@ import { MembersStat } from "./cluster.tsx";
 import { OutcomeChart } from "./outcomes.tsx";
 import { Health } from "./services.tsx";
 
-const FIRST_PROGRAM = `import { connect } from "quorate";
+function firstProgram({ database, members }: ClusterView): string {
+  const url = members.flatMap(({ clientUrls }) => clientUrls)[0] ?? "127.0.0.1:2379";
+  return `import { connect } from "${database ? "quorate/postgres" : "quorate"}";
 
-const q = await connect("127.0.0.1:2379"); // the address of this store
-const greet = q.tasks.define("greet", (name) => \`Hello, \${name}\`);
+const q = await connect(${database ? `process.env.DATABASE_URL, { schema: ${JSON.stringify(database.schema)} }` : JSON.stringify(url)});
+const greet = q.tasks.define("greet", (name) => "Hello, " + name);
 greet.start();
 await greet.submit("Ada");`;
+}
 
 export function isUsed(usage: Usage): boolean {
   return Object.values(usage).some((section) => section !== null);
@@ -188,13 +191,13 @@ function Summary<Row extends { name: string; kind?: string }>({
 }
 
 /** For a store in which the overview has found nothing to show. */
-export function Unused(): ReactNode {
+export function Unused({ cluster }: { cluster: ClusterView | undefined }): ReactNode {
   const { data } = useLive("listKeys", {}, 5_000);
   if (data === undefined) return null;
   if (data.rows.length > 0)
     return (
       <Card title="Nothing is running" padded>
-        <div>
+        <div className="unused">
           This store has data, but no tasks, queues, services, locks, elections, partitions or transactions. See its{" "}
           <a href={href("keys")}>keys</a>, <a href={href("topics")}>topics</a> or{" "}
           <a href={href("schedules")}>schedules</a>.
@@ -204,7 +207,7 @@ export function Unused(): ReactNode {
   return (
     <Card title="This store is empty" padded>
       <div>Connect a program. Its tasks, services, locks, leaders, partitions and transactions then appear here.</div>
-      <Code>{FIRST_PROGRAM}</Code>
+      {cluster && <Code>{firstProgram(cluster)}</Code>}
       <div className="muted">
         To see a whole system at work, run <code>npm run example bank</code> in a clone of Quorate.
       </div>

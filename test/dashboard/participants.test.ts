@@ -10,7 +10,7 @@ import { listTransactions } from "../../src/dashboard/routes/transactions.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { addClient, countKeysRead } from "../work/program.ts";
 
-const done = async () => undefined;
+const noop = async () => undefined;
 const fail = (error) => () => Promise.reject(error);
 const down = fail(unavailable("west", "connection refused"));
 const hang = ({ signal }) => new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
@@ -19,17 +19,17 @@ const hang = ({ signal }) => new Promise((_, reject) => signal.addEventListener(
 function participant(name) {
   const self = {
     name,
-    onBegin: done,
-    onWrite: done,
-    onPrepare: done,
-    commit: done,
-    abort: done,
+    onBegin: noop,
+    onWrite: noop,
+    onPrepare: noop,
+    commit: noop,
+    abort: noop,
     inDoubt: async () => [],
     status: async () => "unknown",
     begin: async (_, call) => {
       await self.onBegin(call);
       const prepare = (options) => self.onPrepare(options).then(() => "yes");
-      return { handle: { write: () => self.onWrite(call) }, prepare, commitAlone: done, rollback: done };
+      return { handle: { write: () => self.onWrite(call) }, prepare, commitAlone: noop, rollback: noop };
     },
   };
   return self;
@@ -52,7 +52,7 @@ function scenario(title, run) {
     /** Runs one transaction after another. */
     const traffic = async (ms, { work = transfer, restMs = 1_000 } = {}) => {
       for (const end = store.clock.now() + ms; store.clock.now() < end; await sleep(restMs))
-        await q.transaction(work, { timeoutMs: 5_000 }).catch(done);
+        await q.transaction(work, { timeoutMs: 5_000 }).catch(noop);
     };
     const report = async () => {
       await sleep(1_100);
@@ -105,7 +105,7 @@ for (const [fault, methods] of Object.entries({
       [committed, unattributed, buckets.reduce((sum, bucket) => sum + bucket.aborted, 0)],
       [3, 0, aborted],
     );
-    Object.assign(west, { onBegin: done, onWrite: done, onPrepare: done });
+    Object.assign(west, { onBegin: noop, onWrite: noop, onPrepare: noop });
     await traffic(1);
     assert.equal(await report(), "");
   });
@@ -143,7 +143,7 @@ scenario("at a low rate, the third failure makes an incident", async ({ west, tr
 
 scenario("one failed instance among healthy ones is no incident", async ({ west, traffic, report, outcomes }) => {
   let calls = 0;
-  west.onWrite = (call) => (calls++ % 3 === 0 ? done() : hang(call));
+  west.onWrite = (call) => (calls++ % 3 === 0 ? noop() : hang(call));
   for (let n = 0; n < 9; n++) {
     await traffic(1);
     assert.equal(await report(), "");
@@ -251,7 +251,7 @@ scenario(
     assert.deepEqual(await used(), ["locks"]);
     await q.election("auditor").campaign("web-2");
     await q.services.register({ service: "west", address: "127.0.0.1", port: 1 });
-    void q.partitions("accounts", { count: 2 }).own(done).catch(done);
+    void q.partitions("accounts", { count: 2 }).own(noop).catch(noop);
     await traffic(1);
     await sleep(3_000);
     assert.partialDeepStrictEqual(await getOverview.run({ usage: true }, context), {

@@ -12,9 +12,9 @@ const MAX_CAUSES = 8;
 /** A call that begins with less time than this, and with less than a third of the timeout, may fail in a healthy participant. */
 const FAIR_TIME_MS = 2_000;
 /** The errors of a handle's call that are no response to the application's request. */
-const OUTAGES = ["UNAVAILABLE", "TIMEOUT", "NO_INSTANCE", "EXHAUSTED", "UNAUTHENTICATED", "BAD_ANSWER"];
+const OUTAGES = ["UNAVAILABLE", "TIMEOUT", "NO_INSTANCE", "EXHAUSTED", "UNAUTHENTICATED", "BAD_ANSWER"] as const;
 /** The errors of the protocol's calls that the application or another transaction can cause. */
-const REFUSALS = ["CONFLICT", "REFUSED", "DATABASE_REFUSED", "INVALID_ARGUMENT", "BRANCH_OVER", "ABORTED"];
+const REFUSALS = ["CONFLICT", "REFUSED", "DATABASE_REFUSED", "INVALID_ARGUMENT", "BRANCH_OVER", "ABORTED"] as const;
 
 export class ParticipantWaits {
   readonly #ctx: OperationContext;
