@@ -25,7 +25,7 @@ export function startEngine(subject: Subject, ports: Ports): Promise<Engine> {
 }
 
 async function quorate(ports: Ports, { server, typeOptions = {} }: Subject): Promise<Engine> {
-  const options = { defaults: "0.7" } as const;
+  const options = { defaults: "0.8" } as const;
   const q = await untilUp(async () =>
     server === "postgres"
       ? (await import("quorate/postgres")).connect(postgresUrl(routeTo(ports, "client")), options)
