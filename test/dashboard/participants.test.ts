@@ -148,7 +148,12 @@ scenario("one failed instance among healthy ones is no incident", async ({ west,
     await traffic(1);
     assert.equal(await report(), "");
   }
-  assert.partialDeepStrictEqual((await outcomes()).participants[0], { name: "west", committed: 3, failures: 6 });
+  assert.partialDeepStrictEqual((await outcomes()).participants[0], {
+    name: "west",
+    committed: 3,
+    failures: 6,
+    consecutive: 2,
+  });
 });
 
 scenario("a missing service is shown for a time, and is an incident only while it fails", async (given) => {
