@@ -126,7 +126,7 @@ function readTable(root, path, columns, parse) {
 /** Writes one row for each job whose test file still exists. */
 function writeTable(root, path, columns, jobs, cellsOf) {
   const exists = (id) => !id.includes("/") || existsSync(join(root, id.slice(id.indexOf(": ") + 2)));
-  const ids = [...jobs.keys()].filter(exists).sort();
+  const ids = [...jobs.keys()].filter(exists).map(String).sort();
   const rows = [Object.keys(columns), ...ids.map((id) => [...cellsOf(jobs.get(id)), id])];
   const file = join(root, path);
   mkdirSync(dirname(file), { recursive: true });

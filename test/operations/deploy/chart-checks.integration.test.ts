@@ -70,9 +70,9 @@ class Installed {
     for (const [index, isReady] of ready.entries()) {
       const name = `quorate-${index}`;
       const volumes = [{ name: "data", persistentVolumeClaim: { claimName: `data-${name}` } }];
-      const metadata = { ...claim?.metadata, name: `data-${name}` };
+      const metadata = { annotations: claim?.metadata?.annotations, name: `data-${name}` };
       (await api.send("POST", `${this.core}/persistentvolumeclaims`, { metadata, spec: claim?.spec })).resume();
-      const pod = { metadata: { name }, spec: { ...spec?.template.spec, volumes } };
+      const pod = { metadata: { name }, spec: Object.assign({}, spec?.template.spec, { volumes }) };
       (await api.send("POST", `${this.core}/pods`, pod)).resume();
       const conditions = [{ type: "Ready", status: isReady ? "True" : "False" }];
       await api.call("PATCH", `${this.core}/pods/${name}/status`, { status: { conditions } });
@@ -144,7 +144,10 @@ describe("an upgrade beside a failed member", { skip }, () => {
 describe("the value members", { skip }, () => {
   it("changes the pods, the member list and the disruption budget, but not the templates", async () => {
     const [three, four] = [await render({}), await render({ members: 4, clusterState: "existing" })];
-    assert.deepEqual(find(four, "StatefulSet").spec, { ...find(three, "StatefulSet").spec, replicas: 4 });
+    assert.deepEqual(
+      find(four, "StatefulSet").spec,
+      Object.assign({}, find(three, "StatefulSet").spec, { replicas: 4 }),
+    );
     assert.match(find(four, "ConfigMap").data?.["initialCluster"] ?? "", /,quorate-3=http:[^,]*$/);
     assert.equal(find(four, "PodDisruptionBudget").spec?.minAvailable, 3);
     const two = await render({ members: 2, clusterState: "existing" });

@@ -31,7 +31,7 @@ const KINDS = {
   members: {
     skip: missing(JQ),
     connect: (url) => connect(url, OPTIONS),
-    async start(t) {
+    start: async (t) => {
       const cluster = await ClusterUnderTest.start({ size: 1 });
       t.after(() => cluster.stop());
       return { url: cluster.endpoints[0] };
@@ -40,7 +40,7 @@ const KINDS = {
   PostgreSQL: {
     skip: missing(JQ) || missing(POSTGRES),
     connect: (url) => connectPostgres(url, OPTIONS),
-    async start(t) {
+    start: async (t) => {
       const server = await PostgresServer.start();
       t.after(() => server.stop());
       return { url: server.connectionString, server };
@@ -75,7 +75,7 @@ function scripts(t) {
     run,
     split: (args, more) => run("bash", ["split.sh", ...args], more),
     backups: () => globSync("before-split-*/backup.jsonl", { cwd: folder }),
-    async check(file, ...types) {
+    check: async (file, ...types) => {
       const { code, stdout, stderr } = await run("jq", ["-nr", "-f", "check.jq", file, "--args", ...types]);
       assert.equal(code, 0, stderr);
       return stdout.split("\n").slice(0, -1);
@@ -174,7 +174,7 @@ for (const [kind, { skip, connect: open, start }] of Object.entries(KINDS)) {
   test(`on ${kind}, the manual's procedure moves task types, and nothing is lost or run twice`, { skip }, async (t) => {
     const { split, check, backups } = scripts(t);
     const [from, to] = [await start(t), await start(t)];
-    const effects = [];
+    const effects: string[] = [];
     {
       await using q = await open(from.url);
       await fill(q, effects);
@@ -218,7 +218,7 @@ for (const [kind, { skip, connect: open, start }] of Object.entries(KINDS)) {
     await finish(fresh, MOVED, effects);
     await finish(old, STAYING, effects);
     const ran = (name, ids) => ids.flatMap((id) => [`${name} begins ${id}`, `${name} ends ${id}`]);
-    const expected = [
+    const expected: string[] = [
       ...[...MOVED, ...STAYING].filter(isWorkflow).flatMap((name) => ran(name, ["done", "sent", "waiting"])),
       ...["mail", "mail-daily"].flatMap((name) => ran(name, ["parent"])),
       ...["render", "invoice"].flatMap((name) => ran(name, ["child"])),
