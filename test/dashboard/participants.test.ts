@@ -158,15 +158,15 @@ scenario("one failed instance among healthy ones is no incident", async ({ west,
 
 scenario("a missing service is shown for a time, and is an incident only while it fails", async (given) => {
   const { t, q, sleep, store, context, west, traffic, report } = given;
-  const missing = async (input = {}, from = context) => (await listServices.run(input, from)).missing;
+  const vanished = async (input = {}, from = context) => (await listServices.run(input, from)).missing;
   const instance = await q.services.register({ service: "west", address: "127.0.0.1", port: 1 });
-  assert.deepEqual(await missing(), []);
+  assert.deepEqual(await vanished(), []);
   const seenAt = store.clock.wallClock();
   await instance[Symbol.asyncDispose]();
   assert.equal(await report(), "");
-  const [{ name, lastSeenAt }] = await missing();
+  const [{ name, lastSeenAt }] = await vanished();
   assert.ok(name === "west" && seenAt - lastSeenAt >= 0 && seenAt - lastSeenAt < 1_000);
-  assert.deepEqual([await missing({ prefix: "e" }), await missing({}, { ...context, q })], [[], []]);
+  assert.deepEqual([await vanished({ prefix: "e" }), await vanished({}, { ...context, q })], [[], []]);
   west.onWrite = down;
   await traffic(3_000);
   assert.match(
@@ -177,7 +177,7 @@ scenario("a missing service is shown for a time, and is an incident only while i
   assert.equal(await report(), "");
   const later = store.clock.wallClock() + 900_000;
   t.mock.method(store.clock, "wallClock", () => later);
-  assert.deepEqual(await missing(), []);
+  assert.deepEqual(await vanished(), []);
 });
 
 scenario("entries of 0.8 are counted, and foreign values are skipped", async ({ q, store, log, outcomes }) => {

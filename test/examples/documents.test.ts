@@ -79,6 +79,7 @@ test("the README's throughput ratios are those of the performance page", () => {
       ["Three members", "BullMQ", figure("Tasks processed", 3)],
       ["PostgreSQL", "graphile-worker", backlog(3)],
       ["PostgreSQL", "graphile-worker with batching", backlog(4)],
+      ["PostgreSQL", "graphile-worker", figure("graphile-worker", 3)],
       ["One member", "Restate", figure("Rate of five-step workflows, 64 callers", 1)],
       ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, 64 callers", 2)],
       ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, one caller", 2)],

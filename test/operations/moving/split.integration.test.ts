@@ -227,7 +227,7 @@ for (const [kind, { skip, connect: open, start }] of Object.entries(KINDS)) {
       ),
     ];
     assert.equal(new Set(effects).size, effects.length);
-    assert.deepEqual(effects.map((effect) => effect.split("@")[0]).sort(), expected.sort());
+    assert.deepEqual(effects.map((effect) => String(effect.split("@")[0])).sort(), expected.sort());
   });
 
   test(`on ${kind}, the procedure deletes nothing from a store that is still in use`, { skip }, async (t) => {
