@@ -180,6 +180,7 @@ export const CONTENTS = [
       "src/server/consensus/scenarios/README.md",
       "test/mutation/README.md",
       "test/platforms/README.md",
+      "test/operations/kubernetes/README.md",
       "bench/README.md",
       ["License", "LICENSE"],
     ],

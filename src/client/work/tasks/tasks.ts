@@ -125,10 +125,18 @@ export class Tasks {
   }
 
   /** Defines a task type whose input is validated and typed by `options.schema`. */
-  define<In, Out, State = unknown, Parsed = In, Use extends string = "call">(
+  define<
+    In,
+    Out,
+    State = unknown,
+    Parsed = In,
+    Use extends string = "call",
+    Errors extends ListedErrors = ListedErrors,
+  >(
     name: string,
     handler: HandlerParameter<NoInfer<Parsed>, Out, State, Use>,
-    options: ValidatedTaskOptions<In, Parsed, ListedErrors>,
+    // As a type parameter, `Errors` lets a stub that takes `TaskOptions` match this overload.
+    options: ValidatedTaskOptions<In, Parsed, Errors>,
   ): TaskDefinition<In, Out, State, Parsed>;
   // `typeof define<In, Out, State, Parsed>` also instantiates this overload, so its fourth type parameter cannot be `Use`.
   /** Defines a task type and its handler. Use the same options in every client. */
@@ -153,9 +161,9 @@ export class Tasks {
   }
 
   /** Returns a task type without a handler, whose input is validated and typed by `options.schema`. */
-  type<In, Out, Parsed = In>(
+  type<In, Out, Parsed = In, Errors extends ListedErrors = ListedErrors>(
     name: string,
-    options: ValidatedTaskOptions<In, Parsed, ListedErrors>,
+    options: ValidatedTaskOptions<In, Parsed, Errors>,
   ): TaskType<In, Out, Parsed>;
   /** Returns a task type without a handler, for submitting tasks and awaiting their results. */
   type<In, Out>(name: string, options?: TaskOptions<ListedErrors>): TaskType<In, Out>;
