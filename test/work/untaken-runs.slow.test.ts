@@ -9,7 +9,8 @@ import { addClient } from "./program.ts";
 
 /** An earlier deploy has put the schedules, and another client runs them. */
 async function setUp(t, schedules = { digest: {} }, api = current) {
-  t.mock.method(process, "emitWarning", () => undefined);
+  // A test that mocks a method twice restores it to the first mock.
+  if (process.emitWarning.mock === undefined) t.mock.method(process, "emitWarning", () => undefined);
   const [world, warnings] = [new MemoryWorld(), []];
   const run = (promise) => world.runUntil(promise);
   const earlier = addClient(world).q;
