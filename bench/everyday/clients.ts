@@ -54,8 +54,8 @@ async function bullMq(port: number): Promise<Library> {
 }
 
 async function quorate(module: string, address: string): Promise<Library> {
-  const { connect } = (await import(module)) as { connect: (address: string) => Promise<Quorate> };
-  const q = await connect(address);
+  const { connect } = (await import(module)) as { connect: (address: string, options: object) => Promise<Quorate> };
+  const q = await connect(address, { defaults: "0.8" });
   const type = q.tasks.type<Payload, void>(QUEUE);
   return {
     submit: (payload) => type.submit(payload),

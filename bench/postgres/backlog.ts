@@ -12,7 +12,7 @@ import { getTaskType, listTasks, listTaskTypes } from "../../src/dashboard/route
 import { median } from "../median.ts";
 import { formatNumber, table } from "../table.ts";
 import type { Database } from "./database.ts";
-import { QUEUE, quorate, TIMEOUTS } from "./subjects.ts";
+import { CONNECT_OPTIONS, QUEUE, quorate } from "./subjects.ts";
 import { submitBacklog } from "./workloads.ts";
 
 const SMALL_BACKLOG = 10_000;
@@ -92,7 +92,7 @@ async function fill(database: Database, tasks: number): Promise<void> {
   await submitBacklog(client, tasks);
   await client.close();
   // A backlog that has waited for a while has no history left. Compacting it now keeps that work out of the runs.
-  await using q = await connect(database.url, TIMEOUTS);
+  await using q = await connect(database.url, CONNECT_OPTIONS);
   await q.store.compact((await q.kv.put("filled", "")).revision);
   await database.sql("VACUUM ANALYZE");
   await database.sql("CHECKPOINT");
@@ -124,7 +124,7 @@ async function drain(database: Database, tasks: number, flags: readonly string[]
 
 /** Returns the median time of the requests of each page that shows tasks, without HTTP and the browser. */
 async function timePages(database: Database, rounds: number, suffix: string): Promise<PageTime[]> {
-  await using q = await connect(database.url, TIMEOUTS);
+  await using q = await connect(database.url, CONNECT_OPTIONS);
   const context = { q, call: { signal: new AbortController().signal, timeoutMs: 60_000 }, connection: undefined };
   const pages = new Map<string, () => Promise<unknown>>([
     ["overview", () => getOverview.run({}, context)],

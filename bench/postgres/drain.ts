@@ -2,11 +2,11 @@
 import { readFileSync } from "node:fs";
 import { getHeapSpaceStatistics } from "node:v8";
 import { connect } from "../../src/client/backends/postgres/index.ts";
-import { QUEUE, TIMEOUTS } from "./subjects.ts";
+import { CONNECT_OPTIONS, QUEUE } from "./subjects.ts";
 import { CONCURRENCY } from "./workloads.ts";
 
 const [url = "", tasks] = process.argv.slice(2);
-const q = await connect(url, TIMEOUTS);
+const q = await connect(url, CONNECT_OPTIONS);
 const { promise: done, resolve } = Promise.withResolvers<void>();
 let handled = 0;
 const handle = (): void => {

@@ -4,8 +4,8 @@ import { type StartWorker, workInBatches, workSingly } from "../work/quorate-sub
 import { BATCH_SIZE, type Payload } from "../work/subject.ts";
 
 export const QUEUE = "bench";
-/** Long timeouts, for heavily loaded machines. */
-export const TIMEOUTS = { connectTimeoutMs: 60_000, timeoutMs: 60_000 } as const;
+/** The recommended defaults, and long timeouts for heavily loaded machines. */
+export const CONNECT_OPTIONS = { defaults: "0.8", connectTimeoutMs: 60_000, timeoutMs: 60_000 } as const;
 
 type Handler = (payload: Payload) => Promise<void>;
 
@@ -29,7 +29,7 @@ function quorateWith(name: string, start: StartWorker, options: { attempts?: num
   return {
     name,
     async connect(url) {
-      const q = await connect(url, TIMEOUTS);
+      const q = await connect(url, CONNECT_OPTIONS);
       const type = q.tasks.type<Payload, void>(QUEUE, options);
       return {
         submit: (payload) => type.submit(payload),
