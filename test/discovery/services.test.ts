@@ -225,6 +225,34 @@ describe("registration", () => {
     await assert.rejects(world.runUntil(two.services.register(instanceSpec("a"))), { code: "TAKEN" });
   });
 
+  for (const hasRival of [false, true]) {
+    const outcome = hasRival
+      ? "loses the ID to a client that takes it first"
+      : "does not take its own key for another's";
+    test(`a registration whose session is lost before the response ${outcome}`, async () => {
+      const world = new DiscoveryWorld();
+      const [one, two] = [world.startProcess(), world.startProcess()];
+      const first = await world.runUntil(one.sessions.current());
+      await world.runUntil(two.sessions.current());
+      one.store.faults.latencyMs = () => 50;
+      const registering = one.services.register(instanceSpec("a"));
+      registering.catch(() => undefined);
+      await world.advance(75);
+      assert.equal(world.keys().length, 1);
+      first.gone();
+      if (hasRival) {
+        await world.runUntil(two.store.revokeLease(first.id));
+        await world.runUntil(two.services.register(instanceSpec("a", { port: 81 })));
+        await assert.rejects(world.runUntil(registering), { code: "TAKEN" });
+      } else {
+        assert.equal((await world.runUntil(registering)).registered, true);
+      }
+      await world.advance(30_000);
+      const ports = (await world.runUntil(two.services.instances("shop"))).map(({ port }) => port);
+      assert.deepEqual(ports, [hasRival ? 81 : 80]);
+    });
+  }
+
   test("a registration that times out leaves no key", async () => {
     const world = new DiscoveryWorld();
     const one = world.startProcess();

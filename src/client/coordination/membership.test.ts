@@ -68,3 +68,28 @@ test("a join whose response is lost fails with TAKEN if the name is in use, even
     assert.deepEqual(world.keys("group/"), [member.key]);
   }
 });
+
+test("a join whose session is lost before the response waits for its own key, but not for another member's", async () => {
+  for (const hasRival of [false, true]) {
+    const world = new Participants();
+    const [one, two] = [world.join(), world.join()];
+    const first = await world.runUntil(one.source.current());
+    await world.runUntil(two.source.current());
+    one.store.faults.latencyMs = () => 50;
+    const joining = new Group(one.source, "g").join("a", "one").then(
+      ({ held }) => held,
+      ({ code }) => code,
+    );
+    await world.advance(75);
+    assert.equal(world.keys("group/").length, 1);
+    first.gone();
+    const group = new Group(two.source, "g");
+    if (hasRival) {
+      await world.runUntil(two.store.revokeLease(first.id));
+      await world.runUntil(group.join("a", "two"));
+    }
+    assert.equal(await world.runUntil(joining), hasRival ? "TAKEN" : true);
+    await world.advance(30_000);
+    assert.equal((await world.runUntil(group.members())).get("a")?.value, hasRival ? "two" : "one");
+  }
+});

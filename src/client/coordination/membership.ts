@@ -14,7 +14,7 @@
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
-import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
 import { stoppable } from "../connection/stoppable.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
@@ -27,6 +27,8 @@ import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { IN_SESSION, JOIN } from "./option-rules.ts";
 import { throwKeyLost } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
+
+const EXPIRY_POLL_MS = 250;
 
 /** Options for `Group`. */
 export interface GroupOptions {
@@ -99,8 +101,9 @@ export class Group {
     options = checkOptions("group.join", options, JOIN);
     const description = `member ${JSON.stringify(name)} of ${this.#description}`;
     const key = this.#prefix + byteStringOfText(name);
+    const lostLeases = new Set<LeaseId>();
     const waiter = await withSession(this.#source, { ...options, label: description }, (session, ctx) =>
-      this.#join(session, key, value, description, ctx),
+      this.#join(session, key, value, description, ctx, lostLeases).finally(() => lostLeases.add(session.id)),
     );
     return new Membership(description, waiter);
   }
@@ -139,17 +142,23 @@ export class Group {
     }
   }
 
+  /** @param lostLeases the sessions on which an earlier attempt may have created the key. It waits for that key to expire. */
   async #join(
     session: Session,
     key: ByteString,
     value: string,
     description: string,
     ctx: OperationContext,
+    lostLeases: ReadonlySet<LeaseId>,
   ): Promise<WaiterKey> {
     const request = { compare: [isAbsent(key)], success: [], failure: [getOp(key)] };
-    const settled = await session.writes.take(request, { key, value: byteStringOfText(value) }, ctx);
-    if (settled.applied) return { session, key, revision: settled.revision };
-    throw taken(description, rangeAt(settled.responses, 0).kvs[0]?.lease ?? 0n);
+    for (;;) {
+      const settled = await session.writes.take(request, { key, value: byteStringOfText(value) }, ctx);
+      if (settled.applied) return { session, key, revision: settled.revision };
+      const lease = rangeAt(settled.responses, 0).kvs[0]?.lease ?? 0n;
+      if (!lostLeases.has(lease)) throw taken(description, lease);
+      await ctx.sleep(EXPIRY_POLL_MS);
+    }
   }
 
   #toMembers(kvs: Iterable<KeyValue>): ReadonlyMap<string, Member> {

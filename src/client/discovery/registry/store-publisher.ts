@@ -5,7 +5,7 @@
 import { isError, type QuorateError } from "../../../errors.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, LeaseId } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../../context/operation-context.ts";
@@ -15,6 +15,8 @@ import { taken } from "./errors.ts";
 import { encodeRecord } from "./instance.ts";
 import { serviceKey } from "./keys.ts";
 import type { LocalInstance, Publisher } from "./local-instance.ts";
+
+const EXPIRY_POLL_MS = 250;
 
 interface PublishedKey {
   readonly session: RegistrySession;
@@ -46,15 +48,17 @@ export class StorePublisher implements Publisher {
     const { clock, random } = this.#sessions.store;
     using ctx = new OperationContext(clock, options);
     const backoff = new Backoff(random);
+    const lostLeases = new Set<LeaseId>();
     for (;;) {
       const session = await this.#sessions.current(ctx.callOptions());
       try {
-        const created = await this.#createKey(session, ctx);
+        const created = await this.#createKey(session, ctx, lostLeases);
         this.stopped = outsideTrace(() => this.#maintain(created));
         return;
       } catch (error) {
         ctx.throwIfDone();
         if (!this.#sessions.replaces || session.check()) throw error;
+        lostLeases.add(session.id);
       }
       await ctx.sleep(backoff.next());
     }
@@ -62,9 +66,14 @@ export class StorePublisher implements Publisher {
 
   /**
    * Creates the key, or takes it over from this publisher's previous session.
+   * @param lostLeases the sessions on which an earlier attempt may have created the key. It waits for that key to expire.
    * @throws QuorateError `TAKEN` if it is attached to any other lease
    */
-  async #createKey(session: RegistrySession, outerCtx: OperationContext): Promise<PublishedKey> {
+  async #createKey(
+    session: RegistrySession,
+    outerCtx: OperationContext,
+    lostLeases?: ReadonlySet<LeaseId>,
+  ): Promise<PublishedKey> {
     const { clock } = this.#sessions.store;
     using ctx = new OperationContext(clock, { signal: outerCtx.signal }, session);
     const previousLease = this.#published?.session.id;
@@ -86,7 +95,10 @@ export class StorePublisher implements Publisher {
         return { session, fence: isOwn ? (found?.createRevision ?? 0) : settled.revision, writtenVersion: version };
       }
       const existing = rangeAt(settled.responses, 0).kvs[0];
-      if (existing !== undefined && existing.lease !== previousLease) throw taken(this.#local.label, existing.lease);
+      if (existing !== undefined && existing.lease !== previousLease) {
+        if (!lostLeases?.has(existing.lease)) throw taken(this.#local.label, existing.lease);
+        await ctx.sleep(EXPIRY_POLL_MS);
+      }
       found = existing;
     }
   }
