@@ -2,7 +2,10 @@
 import { once } from "node:events";
 import { connect, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import type { AddressInfo } from "node:net";
+import { PassThrough } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
+
+const MAX_REQUEST_BYTES = 2 * 1_024 * 1_024;
 
 export async function openSlowStore(memberUrl: string) {
   const member = connect(memberUrl).on("error", () => undefined);
@@ -10,9 +13,11 @@ export async function openSlowStore(memberUrl: string) {
 
   async function relay(stream: ServerHttp2Stream, headers: IncomingHttpHeaders): Promise<void> {
     stream.on("error", () => undefined);
+    // A member replenishes the connection's flow-control window as data arrives. Unread bodies would block the health check.
+    const body = stream.pipe(new PassThrough({ highWaterMark: MAX_REQUEST_BYTES }));
     if (headers[":path"]?.startsWith("/etcdserverpb.")) await slowPeriod;
     if (stream.closed) return;
-    const request = stream.pipe(member.request(headers));
+    const request = body.pipe(member.request(headers));
     let trailers = {};
     stream.on("close", () => request.destroy());
     request.on("error", () => stream.destroy()).on("trailers", (given) => (trailers = given));
