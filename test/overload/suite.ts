@@ -96,8 +96,9 @@ export function describeOverload(name: string, options: OverloadOptions): void {
     it("completes 70% of its capacity at twice the capacity, with bounded connections and memory", async (t) => {
       const bytesBefore = retainedBytes();
       load.run(2 * capacity);
-      // A FIFO queue takes two deadlines to grow so long that every call in it is late.
-      await sleep(4 * timeoutMs);
+      // A FIFO queue takes two deadlines to grow so long that every call in it is late. If only their timeouts start
+      // the trial, it lasts up to four more, because the requests that were already sent must finish first.
+      await sleep(6 * timeoutMs);
       // Until the limit begins, requests can time out in flight, which closes their HTTP connections.
       const openedBefore = total("opened");
       const { completedPerSecond, summary } = await load.observe(4 * timeoutMs);

@@ -56,6 +56,14 @@ export const EXCEPTIONS: readonly Exception[] = [
     },
   },
   {
+    flaky: "The test measures the limited rate from four deadlines on, but a trial that timeouts start ends later.",
+    tests: {
+      "b6b928b:test/overload/consul.integration.test.ts": [
+        "completes 70% of its capacity at twice the capacity, with bounded connections and memory",
+      ],
+    },
+  },
+  {
     unpromised: 'The tests use "0.7" as an unknown version of `defaults`. The current ones use another.',
     tests: {
       "8c514f1:test/arguments/defaults.slow.test.ts": [
