@@ -90,6 +90,11 @@ for (const kind of KINDS) {
 
     if (isPostgres) return;
     test("a failed call that wrote to a non-transactional table leaves a branch that can only abort", async () => {
+      // MySQL 9 enables GTIDs, and then refuses this write itself. The mode can change by only one step at a time.
+      if ((await database.query("SHOW VARIABLES LIKE 'gtid_mode'"))[0]?.Value === "ON") {
+        for (const mode of ["ON_PERMISSIVE", "OFF_PERMISSIVE"]) await database.query(`SET GLOBAL gtid_mode = ${mode}`);
+        await database.query("SET GLOBAL enforce_gtid_consistency = OFF");
+      }
       await database.query("CREATE TABLE log (id INT) ENGINE=MyISAM");
       await database.query(
         "CREATE TRIGGER logged AFTER INSERT ON accounts FOR EACH ROW INSERT INTO log VALUES (NEW.id)",
