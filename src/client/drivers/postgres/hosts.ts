@@ -6,6 +6,7 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { messageOf } from "../../context/error-message.ts";
 import type { Config } from "./parameters.ts";
 import type { DriverClient } from "./pg-client.ts";
+import { effectiveStateOf } from "./proxy-errors.ts";
 import type { PostgresUrl } from "./url.ts";
 
 export interface Address {
@@ -137,7 +138,9 @@ function isWrongLogin(error: unknown): boolean {
 
 /** Prefers an error that has a remedy of its own: a refused login, a connection limit or a bad certificate. */
 function combine(failures: ReadonlyMap<Address, unknown>): unknown {
-  const specific = [...failures.values()].find((error) => /^28|^53300|CERT|^UNABLE_TO_/.test(codeOf(error)));
+  const specific = [...failures.values()].find((error) =>
+    /^28|^53300|CERT|^UNABLE_TO_/.test(effectiveStateOf(error) || codeOf(error)),
+  );
   const reasons = Array.from(failures, ([address, error]) => `${nameOf(address)}: ${messageOf(error)}`);
   return specific ?? new Error(`no host is a writable primary (${reasons.join("; ")})`);
 }

@@ -4,15 +4,12 @@ import { etcdErrors } from "../../../../shared/wire/etcd-errors.ts";
 import { BlockedError } from "../../../connection/errors.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
+import { effectiveStateOf, sqlStateOf, TOO_MANY_CONNECTIONS } from "../../../drivers/postgres/proxy-errors.ts";
 import { FLUSH_DENIED, RAISED, SEALED } from "../sql/schema.ts";
 import { MAX_KEY_BYTES } from "../store/wire.ts";
 import { storeRemedy } from "./denials.ts";
 
-/** Returns the SQLSTATE of an error that the server sent. */
-export function sqlStateOf(error: unknown): string | undefined {
-  const { code, severity } = Object(error) as { readonly code?: unknown; readonly severity?: unknown };
-  return typeof code === "string" && typeof severity === "string" ? code : undefined;
-}
+export { sqlStateOf };
 
 /** Returns the server's function that raised an error. Unlike the message, it is never translated. */
 function routineOf(error: unknown): string {
@@ -67,7 +64,7 @@ function precededCommit(error: unknown): boolean {
 
 /** Whether the error says that the database, the schema or a part of it does not exist. */
 export function isMissing(error: unknown): boolean {
-  return /^(3D000|3F000|42P01|42883)$/.test(sqlStateOf(error) ?? "");
+  return /^(3D000|3F000|42P01|42883)$/.test(effectiveStateOf(error));
 }
 
 /** Whether a classified error says that the schema is sealed. */
@@ -75,9 +72,9 @@ export function isSealed(error: unknown): boolean {
   return error instanceof QuorateError && sqlStateOf(error.cause) === SEALED;
 }
 
-/** Whether a connection was refused because the server, the role, the database or PgBouncer has too many. */
+/** Whether a connection was refused because the server, the role, the database or a pooler has too many. */
 export function isOverLimit(error: unknown): boolean {
-  return sqlStateOf(error) === "53300" || messageOf(error).includes("max_client_conn");
+  return effectiveStateOf(error) === TOO_MANY_CONNECTIONS;
 }
 
 /** Resolves to undefined if the role lacks a privilege, for checks that the store can work without. */
@@ -90,7 +87,6 @@ export function unlessDenied<T>(running: Promise<T>): Promise<T | undefined> {
 
 /** Each pattern matches an error's code and message. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
-  [/^53300|max_client_conn/, "close idle clients, raise the server's limit, lower maxConnections, or use a pooler"],
   [/the password function threw/, "check the source of the password"],
   [/does not support SSL/, "turn ssl on in the server, or remove tls and sslmode"],
   [/^ERR_TLS_CERT_ALTNAME_INVALID/, "connect to a name in the certificate, or set tls.serverName to one"],
@@ -100,17 +96,23 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
 
 /** Returns the remedy for a failure to connect, unless it is a plain network error. */
 export function remedyFor(error: unknown): string | undefined {
+  if (isOverLimit(error)) return "close idle clients, raise the server's limit, lower maxConnections, or use a pooler";
   const text = `${String((Object(error) as { readonly code?: unknown }).code)} ${messageOf(error)}`;
   return REMEDIES.find(([pattern]) => pattern.test(text))?.[1];
 }
 
-/** Returns the SQLSTATE, also for the login failures that PgBouncer and `pg` report without a specific one. */
-function effectiveStateOf(error: unknown): string {
-  const state = sqlStateOf(error) ?? "";
-  if (state !== "" && state !== "08P01") return state;
-  const message = messageOf(error);
-  if (/authentication failed|no such user|SSL required|^SASL: .*password/.test(message)) return "28000";
-  return message.startsWith("no such database") ? "3D000" : state;
+const failedLogins = new WeakSet<object>();
+/** Rejected credentials, a missing database and a denied permission. */
+const REJECTED_LOGIN = /^(28|3D000|42501)/;
+
+/** Records that `error` prevented a login with settings that have worked before. Most such errors are outages. */
+export function markFailedLogin(error: unknown): void {
+  failedLogins.add(Object(error) as object);
+}
+
+function outage(message: string, error: unknown): QuorateError {
+  const remedy = remedyFor(error);
+  return unavailable(remedy === undefined ? message : `${message}; ${remedy}`, error);
 }
 
 /** @param server names the server, such as `PostgreSQL at 127.0.0.1:5432` */
@@ -120,6 +122,7 @@ export function classify(error: unknown, server: string): QuorateError {
   const message = `${server}: ${messageOf(error)}`;
   const failure = (code: string, status: GrpcStatus, remedy: string): QuorateError =>
     new QuorateError(code, status, `${message}; ${remedy}`, { cause: error });
+  if (failedLogins.has(error as object) && !REJECTED_LOGIN.test(state)) return outage(message, error);
   const known = STORE_ERRORS[state];
   if (known !== undefined) return known();
   if (state === SEALED)
@@ -151,6 +154,5 @@ export function classify(error: unknown, server: string): QuorateError {
   // A standby refuses writes, and reads of unlogged tables.
   if (state === "25006" || state === "0A000") return unavailable(`${message}; Quorate needs a writable primary`, error);
   if (/^(22|23|2D|42|54|XX)/.test(state)) return failure("INTERNAL", GrpcStatus.internal, "see the server's log");
-  const remedy = remedyFor(error);
-  return unavailable(remedy === undefined ? message : `${message}; ${remedy}`, error);
+  return outage(message, error);
 }

@@ -6,7 +6,7 @@ import { type Configured, configure, isNative } from "../../../drivers/postgres/
 import { warnIfPasswordDisplaced } from "../../../drivers/postgres/password.ts";
 import type { DriverClass, DriverClient } from "../../../drivers/postgres/pg-client.ts";
 import { EXAMPLE, PostgresUrl } from "../../../drivers/postgres/url.ts";
-import { isOverLimit } from "./errors.ts";
+import { isOverLimit, markFailedLogin } from "./errors.ts";
 import { Connection, type PgClient } from "./pg.ts";
 
 /**
@@ -74,6 +74,7 @@ async function fromUrl(url: string, tls: TlsOptions | undefined): Promise<Dialle
 
 function diallerOf({ Client, config, address }: Configured, prepare?: (client: PgClient) => Promise<void>): Dialler {
   const create = (): PgClient => new Client(config) as DriverClient & PgClient;
+  let hasConnected = false;
   const dialler: Dialler = {
     name: `PostgreSQL at ${address}`,
     dial() {
@@ -81,16 +82,19 @@ function diallerOf({ Client, config, address }: Configured, prepare?: (client: P
       const open = async (): Promise<void> => {
         const connecting = connection.client.connect();
         connection.unref();
-        await connecting.catch((error: unknown) => {
-          dialler.isAtLimit = isOverLimit(error);
-          throw error;
-        });
-        dialler.isAtLimit = false;
+        await connecting;
         connection.unref();
         await prepare?.(connection.client);
         if (dialler.isDirect === true) await connection.setUp();
+        dialler.isAtLimit = false;
+        hasConnected = true;
       };
-      return { connection, opened: open() };
+      const fail = (error: unknown): never => {
+        dialler.isAtLimit = isOverLimit(error);
+        if (hasConnected) markFailedLogin(error);
+        throw error;
+      };
+      return { connection, opened: open().catch(fail) };
     },
   };
   return dialler;

@@ -1,5 +1,6 @@
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { withoutPassword } from "../../../drivers/postgres/password.ts";
+import { effectiveStateOf, isProxyFailure } from "../../../drivers/postgres/proxy-errors.ts";
 import { unauthenticated, unavailable } from "../errors.ts";
 import {
   isAuthFailure,
@@ -61,7 +62,7 @@ export class PostgresSession {
         throw ctx.reason;
       }
       const error = withoutPassword(pool, thrown);
-      if (isAuthFailure(sqlState(error) ?? "")) throw unauthenticated(ctx.what, error);
+      if (sqlState(error) !== null && isAuthFailure(effectiveStateOf(error))) throw unauthenticated(ctx.what, error);
       throw translatePoolerError(ctx.what, error) ?? unavailable(ctx.what, error);
     }
   }
@@ -105,7 +106,8 @@ export class PostgresSession {
     } catch (error) {
       // Only an error's severity shows whether it ends the session, and the driver reports the severity in the server's
       // locale. So probe with an empty query, which succeeds on every live session, even in a failed transaction.
-      if (sqlState(error) === null) this.#isLost = true;
+      // A proxy may keep the connection open although it has lost the session.
+      if (sqlState(error) === null || isProxyFailure(error)) this.#isLost = true;
       else await this.#client.query(";").catch(this.#onError);
       if (this.#cancelledWaits === cancelledBefore) throw error;
     }
