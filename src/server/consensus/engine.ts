@@ -305,8 +305,6 @@ export interface Status {
   readonly role: Role;
   /** The current leader, or 0n if unknown. */
   readonly leader: MemberId;
-  /** The priority that another member has announced as leader. Otherwise 0. */
-  readonly leaderPriority?: number;
   readonly epoch: number;
   readonly commit: number;
   readonly applied: number;

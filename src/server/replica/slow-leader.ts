@@ -6,8 +6,8 @@
  * voters. It ignores the leader's progress if a quorum without the leader is also waiting, and receives the probe much
  * faster. The engine then holds an ordinary election, so safety does not depend on this file.
  *
- * A leader with a priority would take the leadership back. It is therefore kept while its writes arrive in time. Otherwise
- * the follower tells it of the decision, and it suspends its priority (consensus/common/priority-suspension.ts).
+ * A leader with a priority would take the leadership back. The follower therefore tells it of the decision, and it suspends
+ * its priority (consensus/common/priority-suspension.ts).
  */
 import type { MemberId } from "../../environment.ts";
 import { formatId } from "../consensus/common/format-id.ts";
@@ -39,8 +39,6 @@ interface SlowPeriod {
   probeAt: number;
   backoff: number;
   isAbandoned: boolean;
-  /** Whether the latest comparison found a preferred leader whose writes arrive in time. */
-  isInTime: boolean;
 }
 
 export class SlowLeader {
@@ -66,10 +64,10 @@ export class SlowLeader {
     if (elapsedMs >= this.#electionTimeoutMs) {
       const startedAt = now - this.#electionTimeoutMs;
       const probeAt = startedAt + callTimeoutMs;
-      period ??= { peer, startedAt, endsAt: 0, probeAt, backoff: 1, isAbandoned: false, isInTime: false };
+      period ??= { peer, startedAt, endsAt: 0, probeAt, backoff: 1, isAbandoned: false };
       period.endsAt = now + PERIOD_GAP * this.#electionTimeoutMs;
       this.#period = period;
-      if (now >= period.probeAt) void this.#compare(period, bytes / elapsedMs, elapsedMs);
+      if (now >= period.probeAt) void this.#compare(period, bytes / elapsedMs);
     }
     return period?.isAbandoned !== true;
   }
@@ -95,14 +93,12 @@ export class SlowLeader {
     return last !== null && last.peer !== peer && now < last.at + KEEP_SUCCESSOR_MS;
   }
 
-  async #compare(period: SlowPeriod, bytesPerMs: number, elapsedMs: number): Promise<void> {
+  async #compare(period: SlowPeriod, bytesPerMs: number): Promise<void> {
     const { environment, callTimeoutMs } = this.#options;
     const { clock, logger } = environment;
-    const { peer, isInTime: wasInTime } = period;
+    const { peer } = period;
     period.probeAt = Number.POSITIVE_INFINITY;
-    period.isInTime = await this.#isPreferredAndInTime(peer, elapsedMs);
-    period.isAbandoned =
-      !period.isInTime && !this.#isSuccessor(peer, clock.now()) && (await this.#hasFasterQuorum(peer, bytesPerMs));
+    period.isAbandoned = !this.#isSuccessor(peer, clock.now()) && (await this.#hasFasterQuorum(peer, bytesPerMs));
     const now = clock.now();
     if (period.isAbandoned) {
       this.#lastAbandoned = { peer, at: now };
@@ -112,8 +108,7 @@ export class SlowLeader {
         .catch(() => {});
     }
     period.probeAt = now + period.backoff * callTimeoutMs;
-    period.backoff = period.isAbandoned || period.isInTime ? 1 : Math.min(2 * period.backoff, MAX_BACKOFF);
-    if (wasInTime && period.isInTime) return;
+    period.backoff = period.isAbandoned ? 1 : Math.min(2 * period.backoff, MAX_BACKOFF);
     const slowMs = Math.round(now - period.startedAt);
     const outcome = period.isAbandoned
       ? "a quorum has faster links, so this member allows an election; check that member's network"
@@ -123,22 +118,6 @@ export class SlowLeader {
       `data from member ${formatId(peer)} has been arriving slowly for ${slowMs} ms, ` +
         `at ${bytesPerMs.toFixed(1)} kB/s: ${outcome}`,
     );
-  }
-
-  /**
-   * Whether the leader has a priority, and delivers all that it has queued within the clients' default timeout, counted from
-   * the start of the current frame. Its response waits behind that data, so only the time of arrival matters.
-   */
-  async #isPreferredAndInTime(leader: MemberId, elapsedMs: number): Promise<boolean> {
-    const { engine, callTimeoutMs } = this.#options;
-    const leftMs = callTimeoutMs - 2 * this.#electionTimeoutMs - elapsedMs;
-    if ((engine.status.leaderPriority ?? 0) <= 0 || leftMs <= 0) return false;
-    return await this.#rpc()
-      .call(leader, Operation.slowLeader, null, leftMs)
-      .then(
-        () => true,
-        () => false,
-      );
   }
 
   async #hasFasterQuorum(leader: MemberId, bytesPerMs: number): Promise<boolean> {

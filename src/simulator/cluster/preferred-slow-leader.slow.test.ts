@@ -1,4 +1,4 @@
-/** A preferred leader on a slow link is kept while its writes are in time, and otherwise returns only after a delay. Times are virtual. */
+/** A preferred leader on a slow link is replaced, and returns only after a delay. Times are virtual. */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { engines } from "../../server/consensus/engines.ts";
@@ -60,13 +60,16 @@ async function start(engine: string, members = 3) {
 
 for (const engine of engines.keys()) {
   suite(`a preferred leader of ${engine} at 10 kB/s`, () => {
-    test("is kept while its writes are in time, and replaced once they queue up", async () => {
+    test("is replaced once, although each write is in time", async () => {
       const { world, leaderChanges, expectWrites, expectReplacement } = await start(engine);
       const before = leaderChanges();
-      await expectWrites(7, 3_600);
-      assert.equal(leaderChanges(), before);
-      assert.match(world.trace.lines.join("\n"), /arriving slowly .* keeps waiting/);
-      await expectReplacement(3_000, 2_000, 20_000);
+      await expectReplacement(3_600, 3_800, 20_000);
+      await world.timeline.run(8_000);
+      const replaced = leaderChanges();
+      assert.ok(replaced > before);
+      await expectWrites(10, 3_600);
+      await world.timeline.run(20_000);
+      assert.equal(leaderChanges(), replaced);
     });
 
     test("returns a minute after it was replaced, and the next priority leads until then", async () => {

@@ -52,10 +52,6 @@ export class EngineStatus implements Status {
     return this.#peers;
   }
 
-  get leaderPriority(): number {
-    return this.#state.priorities.get(this.leader) ?? 0;
-  }
-
   get idleMs(): number {
     return idleMs(this.#state, this.quorumContactAt);
   }
