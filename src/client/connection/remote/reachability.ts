@@ -2,17 +2,25 @@
  * Determines whether there is a member behind an open connection, which may end at a proxy. Failed calls do not show
  * that, because they also fail on a member that is slow or overloaded. Such a member still responds to a health check.
  */
+import type { Clock } from "../../../environment.ts";
 import { GrpcStatus } from "../../../errors.ts";
 import { LIVENESS_PROBE_HEADER, livenessProbe } from "../../../shared/wire/methods.ts";
 import { CallFailure, type Channel, ProxyRefusal } from "../channel.ts";
 import { STALL_MS } from "../progress-monitor.ts";
 
 const METADATA = { [LIVENESS_PROBE_HEADER]: "true" };
+/** A proxy reports a missing route at once. A later 503 follows its attempts to connect to the member. */
+const MISSING_ROUTE_MS = 1_000;
 
 export class Reachability {
+  readonly #clock: Clock;
   readonly #checking = new Set<Channel>();
   #responses = 0;
   #isUnreachable = false;
+
+  constructor(clock: Clock) {
+    this.#clock = clock;
+  }
 
   get isUnreachable(): boolean {
     return this.#isUnreachable;
@@ -29,12 +37,14 @@ export class Reachability {
     this.#checking.add(channel);
     const responses = this.#responses;
     const timeoutMs = Math.max(STALL_MS, requestTimeoutMs);
+    const sentAt = this.#clock.now();
     try {
       await channel.call(livenessProbe, null, { timeoutMs, maxTimeoutMs: Infinity, metadata: METADATA });
       this.responded();
     } catch (error) {
       if (lacksHealthService(error)) this.responded();
-      else if (responses === this.#responses && !isOnlyCheckRefused(error, attempt)) this.#isUnreachable = true;
+      else if (responses === this.#responses && !isOnlyCheckRefused(error, this.#clock.now() - sentAt, attempt))
+        this.#isUnreachable = true;
     } finally {
       this.#checking.delete(channel);
     }
@@ -49,10 +59,10 @@ function lacksHealthService(error: unknown): boolean {
  * A proxy that forwards requests, but has no route for the health check, shows nothing about the member. HAProxy
  * reports a missing route with 503. A 502 or 504 means that the proxy has a route, and the member did not respond.
  */
-function isOnlyCheckRefused(check: unknown, attempt: CallFailure): boolean {
+function isOnlyCheckRefused(check: unknown, tookMs: number, attempt: CallFailure): boolean {
   const refusal = refusalOf(check);
   if (refusal === undefined || refusalOf(attempt) !== undefined) return false;
-  return refusal.status !== GrpcStatus.unavailable || refusal.httpStatus === 503;
+  return refusal.status !== GrpcStatus.unavailable || (refusal.httpStatus === 503 && tookMs < MISSING_ROUTE_MS);
 }
 
 function refusalOf(error: unknown): ProxyRefusal | undefined {

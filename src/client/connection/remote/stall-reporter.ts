@@ -36,12 +36,13 @@ export interface StallReporterOptions {
 export class StallReporter {
   readonly progress: ProgressMonitor;
   readonly #clock: Clock;
-  readonly #reachability = new Reachability();
+  readonly #reachability: Reachability;
   #lastResponseAt = Number.NEGATIVE_INFINITY;
   #noSpace: { readonly since: number; readonly expiry: Scheduled } | null = null;
 
   constructor({ clock, serverName, ping, onChange }: StallReporterOptions) {
     this.#clock = clock;
+    this.#reachability = new Reachability(clock);
     this.progress = new ProgressMonitor(clock, serverName, onChange);
     this.progress.pingWith(async ({ what }) => {
       // Not one of the store's calls in flight, which would keep the process alive.
