@@ -42,10 +42,10 @@ test("failed renewals are retried and reported once for each outage", async (t) 
   ]);
 });
 
-test("it ends when a whole TTL has passed since the last response", async (t) => {
+test("it ends at 90% of the TTL since the last renewal", async (t) => {
   const { error, endedAt } = await keepAlive(t, (ms) => (ms <= 4_000 ? alive() : down()));
   assert.equal(error, "lease 7 was not renewed within its TTL of 6s, and may have expired: no leader");
-  assert.equal(endedAt, 10_000);
+  assert.equal(endedAt, 9_400);
 });
 
 test("it ends when a retry finds that the lease is gone", async (t) => {
@@ -62,11 +62,26 @@ test("a frozen member is left before the lease expires", async (t) => {
 });
 
 test("a response that takes more than a third of the TTL still counts", async (t) => {
-  const slow = () => new Promise((resolve) => setTimeout(resolve, 3_000, { TTL: 6n }));
+  const slow = () => new Promise((resolve) => setTimeout(resolve, 2_600, { TTL: 6n }));
   const { renewedAt, error } = await keepAlive(t, slow, ["a", "b"]);
   assert.equal(error, undefined);
-  assert.deepEqual(renewedAt.slice(0, 3), [3_000, 8_000, 13_000]);
+  assert.deepEqual([renewedAt[0], renewedAt.length], [2_600, 11]);
 });
+
+test("renewals are scheduled from their sending", async (t) => {
+  const slow = () => new Promise((resolve) => setTimeout(resolve, 1_900, { TTL: 6n }));
+  const { renewedAt, notes, error } = await keepAlive(t, slow);
+  assert.deepEqual([renewedAt.slice(0, 3), notes, error], [[1_900, 3_900, 5_900], [], undefined]);
+});
+
+for (const endpoints of [["a"], ["a", "b", "c"]]) {
+  test(`with ${endpoints.length} frozen members, it ends before the TTL has passed since the last sending`, async (t) => {
+    const slow = () => new Promise((resolve) => setTimeout(resolve, 1_500, { TTL: 6n }));
+    const { renewedAt, error, endedAt } = await keepAlive(t, (ms) => (ms <= 2_000 ? slow() : frozen()), endpoints);
+    assert.deepEqual([renewedAt, endedAt], [[1_500, 3_500], 7_400]);
+    assert.match(error, /^lease 7 was not renewed within its TTL of 6s, and may have expired: no response/);
+  });
+}
 
 test("the first renewal, which is all that --once sends, is not retried", async (t) => {
   assert.deepEqual(await keepAlive(t, down), { renewedAt: [], notes: [], error: "no leader", endedAt: 0 });

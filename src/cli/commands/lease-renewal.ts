@@ -1,4 +1,4 @@
-/** The renewals of `quorate lease keep-alive`, which continue through failures for as long as the lease's TTL. */
+/** The renewals of `quorate lease keep-alive`, which continue through failures until shortly before the lease can expire. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
@@ -9,7 +9,15 @@ import { type Terminal, warn } from "../terminal.ts";
 
 type Renewal = ReturnType<typeof leaseKeepAlive.decode>;
 
-const MIN_PAUSE_MS = 500;
+/** The store starts the TTL when a request arrives, so it cannot pass earlier than one TTL after `sentAt`. */
+interface Renewed {
+  readonly renewal: Renewal;
+  readonly sentAt: number;
+}
+
+/** The command ends after this fraction of the TTL without a renewal, so that a script can stop its job in time. */
+const GIVE_UP_FRACTION = 0.9;
+const MAX_RETRY_PAUSE_MS = 500;
 /** Rejected credentials. Repeating the request would only add failed logins. */
 const PERMANENT: readonly GrpcStatus[] = [
   GrpcStatus.invalidArgument,
@@ -34,45 +42,61 @@ export async function* renewals(
     .map((endpoints) => client.withEndpoints(endpoints));
   const clients = [client, ...others];
   let current = 0;
-  const send = (): Promise<Renewal> => (clients[current] ?? client).exchange(leaseKeepAlive, { ID: id });
 
-  async function renewWithin(ttlMs: number, pauseMs: number): Promise<Renewal> {
-    const expiry = performance.now() + ttlMs;
-    await sleep(pauseMs);
-    const response = Promise.withResolvers<Renewal>();
-    for (let isRetry = false; ; isRetry = true) {
-      const isLast = performance.now() >= expiry;
-      const attempt = send();
-      // With several endpoints, a slow attempt continues while the next one starts, and the first response counts.
-      attempt.then(response.resolve, () => undefined);
-      try {
-        const first = Promise.race([response.promise, attempt]);
-        const renewal = await (isLast || others.length === 0 ? first : within(first, pauseMs));
-        if (isRetry && renewal.TTL > 0n) terminal.err(`quorate: ${name} is renewed again\n`);
-        return renewal;
-      } catch (error) {
-        if (!(error instanceof QuorateError) || PERMANENT.includes(error.status)) throw error;
-        if (isLast) {
-          const problem = `${name} was not renewed within its TTL of ${formatDuration(ttlMs)}, and may have expired`;
-          throw callError(`${problem}: ${oneLine(error)}`, error.status, error);
+  async function send(): Promise<Renewed> {
+    const sentAt = performance.now();
+    return { renewal: await (clients[current] ?? client).exchange(leaseKeepAlive, { ID: id }), sentAt };
+  }
+
+  async function renewAfter(last: Renewed): Promise<Renewed> {
+    const ttlMs = Number(last.renewal.TTL) * 1000;
+    const intervalMs = Math.min(MAX_TIMER_MS, ttlMs / 3);
+    const untilMs = (afterMs: number): number => Math.max(0, last.sentAt + afterMs - performance.now());
+    await sleep(untilMs(intervalMs));
+    // The first response to any attempt counts, or null when the time is up.
+    const outcome = Promise.withResolvers<Renewed | null>();
+    const timer = setTimeout(outcome.resolve, Math.min(MAX_TIMER_MS, untilMs(GIVE_UP_FRACTION * ttlMs)), null);
+    let failure: QuorateError | null = null;
+    try {
+      for (let renewed: Renewed | null | void; ; ) {
+        const attempt = send();
+        attempt.then(outcome.resolve, () => undefined);
+        try {
+          // With several endpoints, a slow attempt continues while the next one starts.
+          const first = Promise.race([outcome.promise, attempt]);
+          renewed = await (others.length === 0 ? first : within(first, intervalMs));
+        } catch (error) {
+          if (!(error instanceof QuorateError) || PERMANENT.includes(error.status)) throw error;
+          if (failure === null)
+            warn(terminal, `cannot renew ${name}, retrying until its TTL has passed: ${oneLine(error)}`);
+          failure = error;
+          current = (current + 1) % clients.length;
+          renewed = await Promise.race([outcome.promise, sleep(Math.min(MAX_RETRY_PAUSE_MS, intervalMs / 4))]);
         }
-        if (!isRetry) warn(terminal, `cannot renew ${name}, retrying until its TTL has passed: ${oneLine(error)}`);
+        if (renewed === null) throw notRenewed(name, ttlMs, failure);
+        if (renewed === undefined) continue;
+        if (failure !== null && renewed.renewal.TTL > 0n) terminal.err(`quorate: ${name} is renewed again\n`);
+        return renewed;
       }
-      current = (current + 1) % clients.length;
-      await sleep(Math.min(MIN_PAUSE_MS, pauseMs / 4));
+    } finally {
+      clearTimeout(timer);
     }
   }
 
   try {
-    for (let renewal = await send(); ; ) {
-      if (renewal.TTL <= 0n) throw callError(`${name} expired or revoked`);
-      yield renewal;
-      const ttlMs = Number(renewal.TTL) * 1000;
-      renewal = await renewWithin(ttlMs, Math.min(MAX_TIMER_MS, Math.max(MIN_PAUSE_MS, ttlMs / 3)));
+    for (let last = await send(); ; last = await renewAfter(last)) {
+      if (last.renewal.TTL <= 0n) throw callError(`${name} expired or revoked`);
+      yield last.renewal;
     }
   } finally {
     for (const other of others) other.close();
   }
+}
+
+function notRenewed(name: string, ttlMs: number, failure: QuorateError | null): QuorateError {
+  const problem = `${name} was not renewed within its TTL of ${formatDuration(ttlMs)}, and may have expired`;
+  if (failure !== null) return callError(`${problem}: ${oneLine(failure)}`, failure.status, failure);
+  return callError(`${problem}: no response; check the store, or grant a longer TTL`, GrpcStatus.deadlineExceeded);
 }
 
 function sleep(ms: number): Promise<void> {

@@ -149,7 +149,7 @@ function addKeepAlive(lease: Command, terminal: Terminal): void {
     .option("--once", "renew once and exit");
   setHelp(
     command,
-    "Renew a lease every third of its TTL, until Ctrl-C or until it is revoked or expires. A failed renewal is retried until the TTL has passed.",
+    "Renew a lease every third of its TTL, until Ctrl-C or until it is revoked or expires. A failed renewal is retried, and the command exits before the TTL has passed.",
     ["quorate lease keep-alive 694d8a1c0b2e5f01", "quorate lease keep-alive 694d8a1c0b2e5f01 --once"],
   );
   addClientOptions(command).action(async (id: bigint, options: { readonly once?: boolean }) => {
@@ -160,6 +160,8 @@ function addKeepAlive(lease: Command, terminal: Terminal): void {
 
 async function keepAlive(context: ClientContext, id: bigint, once: boolean): Promise<void> {
   const { renewals } = await import("./lease-renewal.ts");
+  // The TTL counts from the sending of a renewal, which must not include the time to connect.
+  await context.client.connect();
   for await (const reply of renewals(context.client, id, `lease ${formatLeaseId(id)}`, context.terminal)) {
     context.print({
       plain: () => `lease ${formatLeaseId(id)} keepalived with TTL(${reply.TTL})\n`,
