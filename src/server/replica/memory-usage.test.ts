@@ -35,3 +35,23 @@ test("the storage limit ignores history that can be compacted, and is the quota 
   assert.equal(storageLimit({ quotaBytes: 5_000 }, MEMORY, keyspace), 5_000);
   assert.equal(storageLimit({ quotaBytes: 5_000, keyReserveBytes: keyspace.liveBytes }, null, keyspace), 2_500);
 });
+
+for (const [historyBudgetBytes, fits] of [
+  [650_000, true],
+  [2_000_000, false],
+  [0, false],
+] as const) {
+  test(`history that must be kept ${fits ? "does not fill" : "fills"} the store with a budget of ${historyBudgetBytes}`, () => {
+    const driver = new Driver();
+    const { keyspace } = driver;
+    const memory = { ...MEMORY, mayCompact: false };
+    const used = () => keyspace.liveBytes / storageLimit({ ...QUOTA, historyBudgetBytes }, memory, keyspace);
+    while (keyspace.historyBytes < 600_000) driver.put("key", "x".repeat(5_000));
+    assert.ok(fits ? used() < 0.05 : used() > 0.5, `${used()} of the store is in use`);
+    for (let n = 0; freeBytes(memory, keyspace) > 0; n++) {
+      assert.ok(used() <= 1);
+      driver.put(`key/${n}`, "x".repeat(1_000));
+    }
+    assert.ok(used() >= 1);
+  });
+}

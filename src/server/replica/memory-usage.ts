@@ -35,12 +35,19 @@ export function freeBytes(options: MemoryGuardOptions, keyspace: Keyspace, share
   return options.mayCompact ? forLiveData : Math.min(forLiveData, share * ceiling - keyspace.heapBytes);
 }
 
+interface StoreLimits {
+  readonly quotaBytes: number;
+  readonly keyReserveBytes?: number;
+  /** 0 means no limit. */
+  readonly historyBudgetBytes?: number;
+}
+
 /**
  * Returns the size of live data at which writes would be refused, if the store grew without changing its composition. It
  * is the quota unless memory sets a lower limit. Live data divided by it is the fraction of the store that is in use.
  */
 export function storageLimit(
-  { quotaBytes, keyReserveBytes = 0 }: { readonly quotaBytes: number; readonly keyReserveBytes?: number },
+  { quotaBytes, keyReserveBytes = 0, historyBudgetBytes = 0 }: StoreLimits,
   memory: MemoryGuardOptions | null,
   keyspace: Keyspace,
 ): number {
@@ -51,7 +58,17 @@ export function storageLimit(
   if (memory?.limitsData === true) {
     const ceiling = heapCeiling(memory);
     limits.push(memory.totalBytes, scaled(ceiling - memory.minHistoryBytes, keyspace.liveHeapBytes));
-    if (!memory.mayCompact) limits.push(scaled(ceiling, keyspace.heapBytes));
+    if (!memory.mayCompact) {
+      // History that stops at its budget takes a part of the memory. Any other grows with the store.
+      const historyHeapBytes = keyspace.heapBytes - keyspace.liveHeapBytes;
+      const stopsAtBudget =
+        historyBudgetBytes > 0 && historyHeapBytes * historyBudgetBytes < ceiling * keyspace.historyBytes;
+      limits.push(
+        stopsAtBudget
+          ? scaled(Math.max(1, ceiling - historyHeapBytes), keyspace.liveHeapBytes)
+          : scaled(ceiling, keyspace.heapBytes),
+      );
+    }
   }
   return Math.floor(Math.min(...limits));
 }
