@@ -7,6 +7,8 @@ export interface ProcessIdentity {
   readonly pid: number;
   /** @internal When the process started. Containers can have the same host name and process ID. */
   readonly timeOrigin?: number;
+  /** @internal Absent in the main thread. */
+  readonly threadId?: number;
 }
 
 /**

@@ -16,6 +16,8 @@ import { decodeRegistration } from "./workers.ts";
 const DELAY_MS = 1_000;
 const CALL = { timeoutMs: 10_000 };
 const MAX_WORKERS = 1_000;
+/** A hot reload stays in its thread. Each worker thread needs a client of its own. */
+const SAME_THREAD = ["host", "pid", "timeOrigin", "threadId"] as const;
 
 /** Where the workers of a task type or the consumers of a queue register. */
 export interface Registry {
@@ -45,7 +47,7 @@ async function hasOtherClient({ sessions, layout: { registrations } }: Registry)
   const own = processIdentity(store);
   const request = rangeRequest(registrations, { rangeEnd: prefixEnd(registrations), limit: MAX_WORKERS });
   return (await store.range(request, CALL)).kvs.some((kv) => {
-    const { host, pid, timeOrigin } = decodeRegistration(kv);
-    return kv.lease !== id && host === own?.host && pid === own?.pid && timeOrigin === own?.timeOrigin;
+    const other = decodeRegistration(kv);
+    return kv.lease !== id && SAME_THREAD.every((field) => other[field] === own?.[field]);
   });
 }

@@ -74,6 +74,8 @@ type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "s
   readonly format?: number;
   /** See `ProcessIdentity`. Absent before version 0.9. */
   readonly timeOrigin?: number;
+  /** See `ProcessIdentity`. Absent before version 0.10. */
+  readonly threadId?: number;
   /** A task worker's encoded settings. Absent before version 0.5. */
   readonly settings?: string | undefined;
   readonly unavailable?: StoredOutage | undefined;
@@ -205,10 +207,9 @@ export async function holderOf(
 /** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */
 export function decodeRegistration(kv: KeyValue | undefined): Registration {
   try {
-    const { host, pid, concurrency, startedAt, format, timeOrigin, paused, settings, unavailable } = JSON.parse(
-      textOf(kv?.value ?? "{}"),
-    ) as Record<string, unknown>;
-    const numbers = Object.entries({ pid, concurrency, startedAt, format, timeOrigin }).filter(
+    const { host, pid, concurrency, startedAt, format, timeOrigin, threadId, paused, settings, unavailable } =
+      JSON.parse(textOf(kv?.value ?? "{}")) as Record<string, unknown>;
+    const numbers = Object.entries({ pid, concurrency, startedAt, format, timeOrigin, threadId }).filter(
       ([, value]) => typeof value === "number",
     );
     return {
