@@ -18,6 +18,7 @@ import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
+import { stableNames } from "./scenarios/stable-names.ts";
 import { endedBackoff } from "./scenarios/step-backoffs.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
 import { taskFeatures } from "./scenarios/task-features.ts";
@@ -49,6 +50,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   partitions,
   replicas,
   "replica-hints": replicaHints,
+  ...stableNames,
   ...versionedDefaults,
   ...limitedRetries,
   ...deploys,

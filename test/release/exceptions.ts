@@ -24,9 +24,14 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
-    unpromised: "The test checks text in the release's own checkout, which lacks two warnings of 0.9.",
+    corrected:
+      "`lease keep-alive` ran on when a TTL had passed since it sent its last successful renewal, so a script's job " +
+      "could outlive its lease. It now exits before that.",
     tests: {
-      "b6b928b:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
+      "b14e5d9:src/cli/commands/lease-renewal.test.ts": [
+        "it ends when a whole TTL has passed since the last response",
+        "a response that takes more than a third of the TTL still counts",
+      ],
     },
   },
   {

@@ -17,6 +17,7 @@ import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
+import { stableNames } from "./scenarios/stable-names.ts";
 import { endedBackoff } from "./scenarios/step-backoffs.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
 import { uniqueKeys } from "./scenarios/unique-keys.ts";
@@ -32,6 +33,7 @@ const SCENARIOS = Object.entries({
   ...workOptions,
   ...rewinds,
   ...deploys,
+  ...stableNames,
   ...versionedDefaults,
   ...limitedRetries,
   ...kvParticipants,

@@ -35,7 +35,8 @@ export const V0_5 = ["1bd7da4"] as const;
 export const V0_6 = ["8c514f1"] as const;
 export const V0_7 = ["80ea05e"] as const;
 export const V0_8 = ["b6b928b"] as const;
-const RELEASES: readonly string[] = [...V0_1, ...V0_2, ...V0_3, ...V0_4, ...V0_5, ...V0_6, ...V0_7, ...V0_8];
+export const V0_9 = ["b14e5d9"] as const;
+const RELEASES: readonly string[] = [V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9].flat();
 /** The release whose workers must run beside current ones. */
 export const LATEST: string = RELEASES.at(-1) as string;
 

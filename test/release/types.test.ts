@@ -85,6 +85,7 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   "8c514f1": SINCE_0_5,
   "80ea05e": SINCE_0_5,
   b6b928b: SINCE_0_5,
+  b14e5d9: SINCE_0_5,
 };
 
 /** What a later version might add, in the way that `workflow-context.ts` prescribes. */

@@ -195,6 +195,8 @@ export const work: Readonly<Record<string, Scenario>> = {
     async write({ q, name }) {
       const queue = q.queue(name);
       const consumer = queue.consumer();
+      // On PostgreSQL, a sender reads its own client's offers at once only if another watch needs them.
+      collect(q.kv.watch({ prefix: `queue/${name}//f/` })).catch(() => undefined);
       // A steady flow of messages to an idle consumer starts direct handoffs. The consumer crashes while it holds a
       // message that was handed off.
       for (let sent = 0; sent < 300; sent++) {
