@@ -46,7 +46,7 @@ test("no code but the table names a version", () => {
     .filter((path) => !/\.test\.ts$|^src\/simulator\/cluster\//.test(path))
     // These name the release that another worker runs.
     .filter((path) => !/(peer-check|outdated-workers)\.ts$/.test(path))
-    .filter((path) => /^(?!\s*(?:\/?\*|\/\/)).*(?<!defaults: )"0\.[5-9]"/m.test(read(path)));
+    .filter((path) => /^(?!\s*(?:\/?\*|\/\/)).*(?<!defaults: )"0\.(?:[5-9]|\d\d)"/m.test(read(path)));
   assert.deepEqual(naming, ["src/shared/arguments/defaults.ts"]);
 });
 
