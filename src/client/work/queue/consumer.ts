@@ -41,6 +41,7 @@ import { Emptiness } from "./fleet/emptiness.ts";
 import { FleetView } from "./fleet/fleet-view.ts";
 import { Partitions } from "./fleet/partitions.ts";
 import type { Sampler } from "./fleet/sample.ts";
+import type { EagerConsumer } from "./handoff/eager-start.ts";
 import { PauseState } from "./store/pause.ts";
 
 export type { ConsumerOptions, ReceiveOptions };
@@ -174,6 +175,11 @@ export class Consumer<T> implements AsyncDisposable {
   /** @internal */
   fleetView(): FleetView {
     return this.#partitions.fleet;
+  }
+
+  /** @internal Returns undefined while nothing can claim a message in place of the fetch loop. */
+  eagerConsumer(): EagerConsumer | undefined {
+    return this.#fetcher.eager;
   }
 
   /** @internal Replaces how running attempts end when the client closes. `interrupt` must get them settled. */

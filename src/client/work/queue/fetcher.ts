@@ -22,7 +22,7 @@ import { Notifications } from "./fleet/notifications.ts";
 import type { IdlePartitions } from "./fleet/partitions.ts";
 import { Polling } from "./fleet/polling.ts";
 import { jittered } from "./fleet/shared-poll.ts";
-import type { Inbox } from "./handoff/inbox.ts";
+import type { EagerConsumer } from "./handoff/eager-start.ts";
 import { Registration, type RegistrationOptions } from "./registration.ts";
 import { messageIdOf } from "./store/layout.ts";
 import { promote } from "./store/promotion.ts";
@@ -43,7 +43,7 @@ export class Fetcher implements ClaimControl {
   readonly #clock: Clock;
   readonly #polling: Polling;
   readonly #watches: Notifications;
-  #inbox: Inbox | undefined;
+  #registration: Registration | undefined;
   /** Wakes the fetch loop. Null unless the loop is sleeping. */
   #wakeUp: (() => void) | null = null;
   /** While the loop sleeps because it found nothing: when the next delayed message is due, or Infinity. Otherwise null. */
@@ -89,6 +89,10 @@ export class Fetcher implements ClaimControl {
   /** Whether the consumer is registered as paused, and has no claim in flight. */
   get isParked(): boolean {
     return this.#isParked;
+  }
+
+  get eager(): EagerConsumer | undefined {
+    return this.#registration?.eager;
   }
 
   setPaused(isPaused: boolean): void {
@@ -153,9 +157,10 @@ export class Fetcher implements ClaimControl {
 
   #offer(): void {
     const { buffer, window, partitions, pause } = this.#options;
-    if (this.#inbox?.wantsToOffer !== true || pause.isPaused || this.#isRegistryStale) return;
+    const inbox = this.#registration?.inbox;
+    if (inbox?.wantsToOffer !== true || pause.isPaused || this.#isRegistryStale) return;
     if (this.#throttle.outage !== undefined) return;
-    if (buffer.hasWaitingReceivers && window.claimable() > 0) this.#inbox.offer(partitions.idle());
+    if (buffer.hasWaitingReceivers && window.claimable() > 0) inbox.offer(partitions.idle());
   }
 
   /** Watches the queue's wake-up keys and pause key until the consumer closes. The watch continues across sessions. */
@@ -171,7 +176,7 @@ export class Fetcher implements ClaimControl {
       idle: (reserved) => this.#idleForEagerStart(reserved),
       accept: (message) => this.#acceptHandoff(message),
     });
-    this.#inbox = registration.inbox;
+    this.#registration = registration;
     this.#isRegistryStale = pause.isLocal || this.#throttle.outage !== undefined;
     this.#weight = window.capacity;
     await registration.open(this.#concurrency ?? window.capacity, this.#weight);

@@ -57,6 +57,11 @@ export class Registration {
       this.inbox = new Inbox(batcher, layout, consumerId, receiver.accept, starts);
   }
 
+  /** Undefined unless this client may claim for the consumer, in a send or a resumption. */
+  get eager(): EagerConsumer | undefined {
+    return this.#eager;
+  }
+
   async open(concurrency: number, weight: number): Promise<void> {
     const { layout, settings } = this.#options.queue;
     if (this.limited === undefined) this.help.onRegistering();
@@ -88,8 +93,16 @@ export class Registration {
     const { layout, description, isEager, sessions } = queue;
     const revisions = this.#entry?.revisions ?? null;
     partitions.wakeAll(sessions.store.clock.now());
-    if (isEager !== true || this.inbox === undefined || revisions === null) return;
+    const resumes = layout.hasHidden && queue.batchCapacity === undefined;
+    if ((isEager !== true && !resumes) || this.inbox === undefined || revisions === null) return;
     const names = { batcher: this.batcher, layout, description, consumerId: this.#consumerId };
-    this.#eager = new EagerConsumer({ ...names, ...revisions, ...this.#receiver, window, starts });
+    this.#eager = new EagerConsumer({
+      ...names,
+      ...revisions,
+      ...this.#receiver,
+      window,
+      starts,
+      takesSends: isEager === true,
+    });
   }
 }

@@ -1,11 +1,20 @@
 /**
  * Eager start: a direct handoff (`handoff.ts`) to a consumer of the sending client. The offer is in memory, and the
  * consumer learns of its claim from the send's response, so neither side needs a watch.
+ * A worker's resumer claims in the same way, when it returns a suspended task to the queue.
  *
  * The claim compares the consumer's key. If a send's outcome is unknown, the consumer rewrites that key and then reads
  * the claim, so a delayed send cannot create a claim that goes unnoticed.
  */
-import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
+import type {
+  ByteString,
+  Compare,
+  KeyValue,
+  RangeRequest,
+  RequestOp,
+  ResponseOp,
+  TxnRequest,
+} from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { comparison, getOp, isCreatedAt, putRequest, rangeAt } from "../../../kv/requests.ts";
@@ -17,8 +26,9 @@ import type { Starts } from "../../starts.ts";
 import type { ClaimedMessage } from "../claims/claimer.ts";
 import type { PrefetchWindow } from "../delivery/prefetch-window.ts";
 import type { IdlePartitions } from "../fleet/partitions.ts";
-import { firstCountOp } from "../store/attempt-count.ts";
+import { type ClaimedCount, firstCountOp, raiseCountOp } from "../store/attempt-count.ts";
 import type { Claim } from "../store/claim.ts";
+import { formatGuard } from "../store/format-version.ts";
 import { type Layout, messageIdOf } from "../store/layout.ts";
 import { handoffOp, idleConditions, type ReadyMessage } from "./handoff.ts";
 import { handedOff } from "./inbox.ts";
@@ -38,6 +48,29 @@ export interface EagerConsumerOptions {
   /** Returns null unless the consumer has nothing to claim, and more than `reserved` free handlers. */
   readonly idle: (reserved: number) => IdlePartitions | null;
   readonly accept: (message: ClaimedMessage) => void;
+  /** Whether this client's sends may claim for the consumer. Otherwise only `tryReturn` does. */
+  readonly takesSends: boolean;
+}
+
+/** How a message that was handed back returns to the queue. */
+export interface Return {
+  /** Stores the message, without a wake-up. */
+  readonly write: Pick<TxnRequest, "compare" | "success">;
+  /** The message's attempt count. */
+  readonly count: KeyValue;
+  /** Further conditions of the claim. */
+  readonly compare: readonly Compare[];
+  /** Is read together with the claim. */
+  readonly read: RangeRequest;
+}
+
+/** What a claim requires and does, besides what every eager start does. */
+interface ClaimTerms {
+  readonly compare: readonly Compare[];
+  readonly operations: readonly RequestOp[];
+  readonly count: ClaimedCount;
+  /** Gets the responses to the claim's operations. */
+  readonly onClaim: (claim: Claim, responses: readonly ResponseOp[]) => void;
 }
 
 const RETRY_MS = 1_000;
@@ -56,11 +89,13 @@ export class EagerConsumer {
   readonly #receiving = new Set<Promise<void>>();
   /** The modification revision of the consumer's key. */
   #revision: number;
+  #isClosed = false;
 
   constructor(options: EagerConsumerOptions) {
     this.#options = options;
     this.#revision = options.modifiedAt;
-    this.#all = eagerConsumersOf(options.batcher.session.store, options.layout).add(this);
+    this.#all = eagerConsumersOf(options.batcher.session.store, options.layout);
+    if (options.takesSends) this.#all.add(this);
   }
 
   /**
@@ -68,16 +103,48 @@ export class EagerConsumer {
    * @param onClaim called before the result is returned, if the response shows that the message was claimed
    */
   trySend(message: ReadyMessage, send: Send, onClaim: (claim: Claim) => void): Promise<WriteResult> | null {
+    const operations = [firstCountOp(this.#options.layout.attempts(messageIdOf(message.key)), true)];
+    const count = { prior: null, startsAtOnce: true };
+    return this.#tryClaim(message, send, { compare: [], operations, count, onClaim: (claim) => onClaim(claim) });
+  }
+
+  /**
+   * Like `trySend`, for a message that has run before. The claim takes the place of its start write.
+   * @param onClaim also gets the keys that `read` has found
+   */
+  tryReturn(
+    message: ReadyMessage,
+    { write, count, compare, read }: Return,
+    onClaim: (claim: Claim, kvs: readonly KeyValue[]) => void,
+  ): Promise<WriteResult> | null {
+    // An earlier return of this message may be looking for its claim, and would take this one too.
+    if (this.#receiving.size > 0) return null;
+    const { batcher, layout } = this.#options;
+    const send: Send = (claimOp) => {
+      const request = { compare: write.compare, success: [...write.success, claimOp], failure: [] };
+      return batcher.add({ guard: formatGuard(layout), request });
+    };
+    return this.#tryClaim(message, send, {
+      compare: [comparison(count.key, { modRevision: count.modRevision }), ...compare],
+      operations: [raiseCountOp(count), { type: "range", request: read }],
+      count: { prior: count, startsAtOnce: true, isRaised: true },
+      onClaim: (claim, responses) => onClaim(claim, rangeAt(responses, responses.length - 1).kvs),
+    });
+  }
+
+  #tryClaim(message: ReadyMessage, send: Send, terms: ClaimTerms): Promise<WriteResult> | null {
     const { batcher, layout, consumerId, starts } = this.#options;
     const { session } = batcher;
     const idle = this.#options.idle(this.#receiving.size);
-    if (idle === null || !session.check()) return null;
+    if (idle === null || this.#isClosed || !session.check()) return null;
     const compare = [
       comparison(layout.consumer(consumerId), { modRevision: this.#revision }),
       ...idleConditions(layout, idle),
+      ...terms.compare,
     ];
-    const count = firstCountOp(layout.attempts(messageIdOf(message.key)), true);
-    const sent = send(handoffOp(layout, message, { consumer: consumerId, lease: session.id, compare }, [count]));
+    const sent = send(
+      handoffOp(layout, message, { consumer: consumerId, lease: session.id, compare }, terms.operations),
+    );
     const claimed = sent.then(
       ({ succeeded, responses, revision }) => {
         if (!succeeded || !session.check()) return null;
@@ -85,23 +152,26 @@ export class EagerConsumer {
         if (response?.type !== "txn") return this.#recover(message);
         if (!response.result.succeeded) return null;
         const held = handedOff(batcher, layout, message, revision, true);
-        onClaim(held.claim);
+        terms.onClaim(held.claim, response.result.responses);
         return held;
       },
       (error: unknown) => (isRefusal(error) || hasCode(error, "NO_SPACE") ? null : this.#recover(message)),
     );
-    const receiving = starts.fetch(1, () => this.#receive(claimed)).then(() => void this.#receiving.delete(receiving));
+    const receiving = starts
+      .fetch(1, () => this.#receive(claimed, terms.count))
+      .then(() => void this.#receiving.delete(receiving));
     this.#receiving.add(receiving);
     return sent;
   }
 
   /** Takes no more messages, and waits until the claims in flight are accepted. Never rejects. */
   async close(): Promise<void> {
+    this.#isClosed = true;
     this.#all.delete(this);
     await Promise.all(this.#receiving);
   }
 
-  async #receive(claimed: Promise<ClaimedMessage | null>): Promise<void> {
+  async #receive(claimed: Promise<ClaimedMessage | null>, count: ClaimedCount): Promise<void> {
     const { batcher, window, accept } = this.#options;
     const { session } = batcher;
     const { clock } = session.store;
@@ -112,7 +182,7 @@ export class EagerConsumer {
     // Lets the send return before the handler starts.
     if (message !== null) await new Promise<void>((resolve) => clock.soon(resolve));
     window.release();
-    if (message?.claim.held === true) accept(message);
+    if (message?.claim.held === true) accept({ ...message, count });
   }
 
   /** Finds out whether a send without a response has claimed its message. Rejects only when the session ends. */
@@ -146,12 +216,12 @@ export class EagerConsumer {
   }
 
   async #readClaim(message: ReadyMessage): Promise<ClaimedMessage | null> {
-    const { batcher, layout } = this.#options;
-    const keys = [message.key, layout.claim(message.partition, messageIdOf(message.key))];
-    const responses = await batcher.readAll(keys.map((key) => getOp(key, { keysOnly: true })));
-    const [sentAt, claimedAt] = keys.map((_, at) => rangeAt(responses, at).kvs[0]?.createRevision);
-    // A later claim comes from a scan, which delivers the message itself.
-    if (claimedAt === undefined || claimedAt !== sentAt || !batcher.session.check()) return null;
-    return handedOff(batcher, layout, message, claimedAt, true);
+    const { batcher, layout, consumerId } = this.#options;
+    const claimKey = layout.claim(message.partition, messageIdOf(message.key));
+    const responses = await batcher.readAll([getOp(message.key, { keysOnly: true }), getOp(claimKey)]);
+    const [sent, claim] = [rangeAt(responses, 0).kvs[0], rangeAt(responses, 1).kvs[0]];
+    // A later claim comes from a scan, which delivers the message itself, or from another consumer's `tryReturn`.
+    if (claim?.value !== consumerId || claim.createRevision !== sent?.createRevision) return null;
+    return batcher.session.check() ? handedOff(batcher, layout, message, claim.createRevision, true) : null;
   }
 }

@@ -10,7 +10,7 @@ import { comparison, isAbsent, prefixRange, putOp } from "../../../kv/requests.t
 import { isRefusal } from "../../../session/errors.ts";
 import type { IdlePartitions } from "../fleet/partitions.ts";
 import { PREFETCHED } from "../store/attempt-count.ts";
-import { type Layout, messageIdOf } from "../store/layout.ts";
+import { isHidden, type Layout, messageIdOf } from "../store/layout.ts";
 
 /** How long an offer stays valid. It bounds the time during which a crashed consumer can still be handed a message. */
 export const OFFER_MS = 250;
@@ -117,7 +117,8 @@ export function handoffOp(
   extraOps: readonly RequestOp[],
 ): RequestOp {
   const success = [putOp(layout.claim(partition, messageIdOf(key)), consumer, lease), ...extraOps];
-  const failure = [putOp(layout.wake(partition), key.slice(layout.ready(partition).length))];
+  // A wake-up can name only the messages of a visible partition.
+  const failure = [putOp(layout.wake(partition), isHidden(partition) ? "" : key.slice(layout.ready(partition).length))];
   return { type: "txn", request: { compare, success, failure } };
 }
 

@@ -31,7 +31,8 @@ import { checkPlaintext } from "../../queue/store/format-version.ts";
 import { commitAlone, commitShared } from "../../shared-commits.ts";
 import { taskFinished, taskUnknown } from "../state/errors.ts";
 import { decodeRecord, isOpenAt } from "../state/format.ts";
-import { encodeJson } from "../state/record.ts";
+import { encodeHint } from "../state/notice-hint.ts";
+import { encodeJson, type OpenRecord } from "../state/record.ts";
 import {
   encodeItem,
   MAX_MAILBOX_BYTES,
@@ -278,25 +279,30 @@ async function trySend(
     comparison(totalsKey, { modRevision: totalsKv?.modRevision ?? 0 }),
   ];
   const success = [
-    ...messageOps(typeContext, message, totals),
+    ...messageOps(typeContext, message, totals, record),
     ...(found.has(failingKey) ? [deleteOp(failingKey)] : []),
   ];
   const request = { compare, success, failure: [] };
   return (await ctx.raceWrite("the message", () => commit(store, { request }, ctx))) ? "sent" : "conflict";
 }
 
-/** @param totals include this message */
+/**
+ * @param totals include this message
+ * @param record absent if the same transaction submits the task
+ */
 function messageOps(
   { store, keys }: TaskTypeContext,
   { taskId, name, id, value }: Outgoing,
   totals: Totals,
+  record?: OpenRecord,
 ): RequestOp[] {
   const [root, number] = [keys.steps(taskId), totals.messages - 1];
+  const sentAt = store.clock.wallClock();
   return [
-    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt: store.clock.wallClock(), value })),
+    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt, value })),
     putOp(root + PATHS.messageId(id), String(number)),
     putOp(root + PATHS.totals, encodeJson(totals)),
-    putOp(keys.messageNotice(taskId, name), ""),
+    putOp(keys.messageNotice(taskId, name), record === undefined ? "" : encodeHint(record, sentAt)),
   ];
 }
 

@@ -122,10 +122,10 @@ export class StepLog {
     return this.#lines;
   }
 
-  /** Reads the paths that start with `under`. */
-  async read(under: ByteString): Promise<void> {
+  /** Reads the paths that start with `under`. See `readSteps` for `firstPage`. */
+  async read(under: ByteString, firstPage?: readonly KeyValue[]): Promise<void> {
     const { claim } = this.#delivery;
-    const { data, seenRevision, totals } = await readSteps((range) => claim.read(range), this.#root, under);
+    const { data, seenRevision, totals } = await readSteps((range) => claim.read(range), this.#root, under, firstPage);
     for (const path of this.#consumed) data.delete(path);
     if (under === "") this.#abandoned = abandonedResults(data);
     await readLargeResults(claim, this.#root, data, this.data);

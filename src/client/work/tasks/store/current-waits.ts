@@ -31,12 +31,12 @@ export function awaitedNotices(keys: TaskKeys, id: string, waits: readonly TaskW
 export type StoredNotice = Pick<KeyValue, "key" | "createRevision">;
 
 /** Returns the earliest notice that resumes a suspended task. Any does if its record may not list all its waits. */
-export function wakingNotice(
+export function wakingNotice<Notice extends StoredNotice>(
   keys: TaskKeys,
   id: string,
   waits: readonly TaskWait[],
-  notices: Iterable<StoredNotice>,
-): StoredNotice | undefined {
+  notices: Iterable<Notice>,
+): Notice | undefined {
   const awaited = awaitedNotices(keys, id, waits);
   return [...notices]
     .filter(({ key }) => waits.length === MAX_LISTED_WAITS || awaited.includes(key))

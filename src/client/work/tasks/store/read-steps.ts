@@ -1,6 +1,6 @@
 /** Reads the steps and the mailbox of a task, and their archive once it has finished. */
 
-import type { ByteString, Compare, KeyValue, LeaseId } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, LeaseId, RangeRequest } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../kv/requests.ts";
 import { batchesOf } from "../../bulk.ts";
@@ -27,17 +27,28 @@ export function readerFor({ store }: TaskTypeContext, ctx: OperationContext): Re
   return async (request) => (await ctx.race(store.range(request, ctx.callOptions()))).kvs;
 }
 
+/** Returns the first request of `readSteps`. */
+export function firstPageOf(root: ByteString, under: ByteString = ""): RangeRequest {
+  const rangeEnd = under === "" ? root + PATHS.largeResults : prefixEnd(root + under);
+  return rangeRequest(root + under, { rangeEnd, limit: PAGE, maxCount: 0 });
+}
+
 /**
  * Leaves out the large results of children, the chunks of steps, and stream entries.
  * @param root the prefix of the task's keys
+ * @param firstPage the response to `firstPageOf`, if the caller has it
  */
-export async function readSteps(read: ReadRange, root: ByteString, under: ByteString = ""): Promise<StepSnapshot> {
+export async function readSteps(
+  read: ReadRange,
+  root: ByteString,
+  under: ByteString = "",
+  firstPage?: readonly KeyValue[],
+): Promise<StepSnapshot> {
   const data: StepData = new Map();
-  const rangeEnd = under === "" ? root + PATHS.largeResults : prefixEnd(root + under);
+  const request = firstPageOf(root, under);
   let seenRevision: number | undefined;
   let totals: KeyValue | undefined;
-  for (let from = `${root}${under}`; ; ) {
-    const kvs = await read(rangeRequest(from, { rangeEnd, limit: PAGE, maxCount: 0 }));
+  for (let kvs = firstPage ?? (await read(request)); ; ) {
     seenRevision ??= Math.max(0, ...kvs.map(({ modRevision }) => modRevision));
     for (const kv of kvs) {
       const path = kv.key.slice(root.length);
@@ -45,7 +56,7 @@ export async function readSteps(read: ReadRange, root: ByteString, under: ByteSt
       if (path === PATHS.totals && kv.modRevision <= seenRevision) totals = kv;
     }
     if (kvs.length < PAGE) return { data, seenRevision, totals };
-    from = `${kvs.at(-1)?.key}\0`;
+    kvs = await read({ ...request, key: `${kvs.at(-1)?.key}\0` });
   }
 }
 

@@ -49,6 +49,7 @@ import { childFailureOf } from "./child-failure.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
+import { loadedSizeOf, takePreloaded } from "./resume-claim.ts";
 import type { Resumer } from "./resumer.ts";
 import { retryLimitsOf } from "./retry-limits.ts";
 import type { WorkerSlot } from "./run-slots.ts";
@@ -361,6 +362,12 @@ export class ClaimedTask {
   async #loadWithSteps(): Promise<ByteString | null> {
     const { keys } = this.#typeContext;
     const { claim, messageId, value } = this.delivery;
+    const known = takePreloaded(claim);
+    if (known !== undefined) {
+      await this.#loadSteps(known.firstPage);
+      this.#useRecord(known.record);
+      return null;
+    }
     const [record, cancellation, checkpoint] = [
       keys.record(value.id),
       keys.cancellation(value.id),
@@ -373,9 +380,9 @@ export class ClaimedTask {
     return await this.#checkpointAt(found.get(checkpoint));
   }
 
-  async #loadSteps(): Promise<void> {
+  async #loadSteps(firstPage?: readonly KeyValue[]): Promise<void> {
     try {
-      await this.#stepLog.read("");
+      await this.#stepLog.read("", firstPage);
     } catch (error) {
       // An empty log would be archived in place of the stored one.
       this.#log = null;
@@ -383,7 +390,7 @@ export class ClaimedTask {
     }
   }
 
-  #useRecord(kv: KeyValue | undefined): void {
+  #useRecord(kv: Pick<KeyValue, "key" | "value"> | undefined): void {
     const record = kv && decodeRecord(kv.key, kv.value);
     if (record?.state !== "open") return;
     this.#history.errors = record.errors;
@@ -517,7 +524,7 @@ export class ClaimedTask {
   async suspend({ dueMs, waits, isRetry = false }: Suspension, keepsSlot: boolean = this.keepsSlot): Promise<void> {
     const { delivery, isCleaningUp } = this;
     keepsSlot ||= isRetry && this.#parts.overrides.limitsOf(delivery.value.key).concurrency !== undefined;
-    const suspension = { dueMs: Math.min(dueMs, this.#deadlineAt), waits };
+    const suspension = { dueMs: Math.min(dueMs, this.#deadlineAt), waits, loaded: this.#loadedSize(waits) };
     const log = this.#stepLog;
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     const task = this.#taskWith(log.lastProgress < delivery.attempt ? this.#lastReason : undefined);
@@ -530,6 +537,15 @@ export class ClaimedTask {
       isCleaningUp,
     } as const;
     await delivery.settleWith(this.#changeOf(event, task));
+  }
+
+  /** Returns undefined if a resumption must not claim the task: its start needs more than a count, or more reads. */
+  #loadedSize(waits: Suspension["waits"]): Suspension["loaded"] {
+    const { value, stored } = this.delivery;
+    const { envelope, payload } = stored.stored;
+    const isPlain = value.key === undefined && this.#attempts > 1 && envelope.c === undefined;
+    const awaitsMessage = waits.some(({ kind }) => kind === "receive");
+    return isPlain && awaitsMessage ? loadedSizeOf(this.#stepLog.data, payload) : undefined;
   }
 
   /** Writes the final record in the transaction that deletes the message. */

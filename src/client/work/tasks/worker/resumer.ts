@@ -7,6 +7,8 @@
  *                   waiting ───▶ delete the notice, because its next holder reads the inbox
  *                   finished ──▶ delete what has arrived, report the messages, and keep a failed task's outcomes
  *
+ * A notice with a hint goes to the owner of the task's partition first, which may also claim the task (`resume-claim.ts`).
+ *
  * It also completes a cancellation whose client or holder has stopped, and deletes the steps of a retry that was abandoned.
  * It completes or gives up an abandoned rewind.
  */
@@ -15,14 +17,17 @@ import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { comparison, deletePrefixOp, isAbsent, rangeRequest } from "../../../kv/requests.ts";
+import { TASK_STAGGER_MS } from "../../queue/fleet/delays.ts";
 import type { FleetView } from "../../queue/fleet/fleet-view.ts";
+import type { EagerConsumer } from "../../queue/handoff/eager-start.ts";
 import { commitShared } from "../../shared-commits.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { completeRewind, REWIND_GRACE_MS } from "../changes/rewind-journal.ts";
 import { keysOf } from "../state/child-outcome.ts";
 import type { Change } from "../state/events.ts";
 import type { Signal } from "../state/keys.ts";
-import { MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
+import { decodeHint, type NoticeHint } from "../state/notice-hint.ts";
+import { MAX_LISTED_WAITS, type OpenRecord, type TaskLocation } from "../state/record.ts";
 import { absentTask, type StoredTask } from "../state/stage.ts";
 import { discardOps, lateMessagesOp } from "../state/step-archive.ts";
 import { CheckLoop } from "../store/check-loop.ts";
@@ -32,6 +37,7 @@ import type { Section, Service } from "../store/service.ts";
 import { changeOf, commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { readLateMessages, warnUnreceived } from "../store/unreceived.ts";
+import { type HintedTask, readHinted, tryResumeClaim } from "./resume-claim.ts";
 
 /** How long these are left to the client that has begun them. */
 const CANCELLATION_GRACE_MS = 2_000;
@@ -41,6 +47,7 @@ const RECHECK_MS = 30_000;
 
 interface Notice extends StoredNotice {
   readonly modRevision: number;
+  readonly hint: NoticeHint | undefined;
   /** How long it was last left to another client. */
   graceMs: number;
   /** Null once this worker may act on it. */
@@ -51,45 +58,57 @@ export class Resumer implements Service {
   readonly section: Section = "notices";
   readonly #typeContext: TaskTypeContext;
   readonly #fleet: FleetView;
+  readonly #consumer: () => EagerConsumer | undefined;
   readonly #loop: CheckLoop;
   /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
   readonly #notices = new Map<string, Map<ByteString, Notice>>();
   readonly #laterChecks = new Map<string, Scheduled>();
 
-  constructor(typeContext: TaskTypeContext, fleet: FleetView) {
+  constructor(typeContext: TaskTypeContext, fleet: FleetView, consumer: () => EagerConsumer | undefined) {
+    this.#consumer = consumer;
     this.#typeContext = typeContext;
     this.#fleet = fleet;
     this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
   }
 
-  onEvent(signal: Signal, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
+  onEvent(signal: Signal, { key, value, createRevision, modRevision }: KeyValue, exists: boolean): void {
     if (signal.type !== "notice" && signal.type !== "cancellation") return;
     const { id } = signal;
+    if (!exists) return this.#forget(id, key);
     const { keys } = this.#typeContext;
     const notices = this.#notices.get(id) ?? new Map<ByteString, Notice>();
     const writerGraceMs =
       key === keys.restoring(id) ? RETRY_GRACE_MS : key === keys.rewinding(id) ? REWIND_GRACE_MS : null;
     const pending = notices.get(key)?.timer ?? null;
     // A stream of messages must not postpone the check.
-    if (exists && pending !== null && writerGraceMs === null) return;
+    if (pending !== null && writerGraceMs === null) return;
     pending?.cancel();
-    if (!exists) {
-      if (notices.delete(key) && notices.size === 0) this.#notices.delete(id);
-      return;
-    }
     const graceMs = writerGraceMs ?? (key === keys.cancellation(id) ? CANCELLATION_GRACE_MS : 0);
-    const notice: Notice = { key, createRevision, modRevision, graceMs, timer: null };
+    const notice: Notice = { key, createRevision, modRevision, hint: decodeHint(value), graceMs, timer: null };
     this.#notices.set(id, notices.set(key, notice));
     this.#schedule(id, notice);
   }
 
   #schedule(id: string, notice: Notice): void {
-    const delayMs = notice.graceMs + this.#fleet.delayFor("resume", id);
+    const delayMs = notice.graceMs + this.#rankDelayMs(id, notice);
     if (delayMs === 0) return this.#loop.notify(id);
     notice.timer = this.#typeContext.store.clock.after(delayMs, () => {
       notice.timer = null;
       this.#loop.notify(id);
     });
+  }
+
+  #rankDelayMs(id: string, { hint }: Notice): number {
+    if (hint === undefined) return this.#fleet.delayFor("resume", id);
+    return this.#owns(hint.location) ? 0 : TASK_STAGGER_MS + this.#fleet.delayFor("resume", id);
+  }
+
+  #owns({ partition }: TaskLocation): boolean {
+    return this.#fleet.ownerOf(partition) === this.#fleet.consumerId;
+  }
+
+  #noticesOf(id: string): Notice[] {
+    return [...(this.#notices.get(id)?.values() ?? [])];
   }
 
   hasNotices(id: string): boolean {
@@ -120,7 +139,9 @@ export class Resumer implements Service {
     if (!this.hasNotices(id)) return false;
     const rewind = this.#dueNotice(id, keys.rewinding(id));
     if (rewind !== undefined) await completeRewind(typeContext, id, rewind, ctx);
-    const [task] = await readTasks(typeContext, [id], true, ctx);
+    const hint = this.#noticesOf(id).findLast((notice) => notice.hint !== undefined)?.hint;
+    const hinted = hint && (await readHinted(typeContext, id, hint.location, ctx));
+    const [task] = hinted === undefined ? await readTasks(typeContext, [id], true, ctx) : [hinted.task];
     let change: Change;
     const only = (...success: RequestOp[]): Change => ({
       compare: (task ?? absentTask(typeContext, id)).unchanged,
@@ -142,22 +163,51 @@ export class Resumer implements Service {
       return false;
     } else {
       const dismissal = this.#dismissal(task, task.record);
-      if (dismissal === null) return await this.#resume(task, task.record, ctx);
+      if (dismissal === null) return await this.#resume(task, task.record, hinted, ctx);
       change = only(dismissal);
     }
     return !(await commit(typeContext, [change], ctx));
   }
 
   /** Returns true if the task has changed, and must be checked again. */
-  async #resume(task: StoredTask, { waits = [] }: OpenRecord, ctx: OperationContext): Promise<boolean> {
+  async #resume(
+    task: StoredTask,
+    record: OpenRecord,
+    hinted: HintedTask | undefined,
+    ctx: OperationContext,
+  ): Promise<boolean> {
     const typeContext = this.#typeContext;
-    const notice = wakingNotice(typeContext.keys, task.id, waits, this.#notices.get(task.id)?.values() ?? []);
-    const arrival = notice && { arrivedAt: await arrivalTime(typeContext, task.id, notice, ctx) };
+    const notice = wakingNotice(typeContext.keys, task.id, record.waits ?? [], this.#noticesOf(task.id));
+    // A later message replaces the time of the first.
+    const sentAt = hinted && notice?.createRevision === notice?.modRevision ? notice?.hint?.sentAt : undefined;
+    const arrival = notice && { arrivedAt: sentAt ?? (await arrivalTime(typeContext, task.id, notice, ctx)) };
     const change = changeOf(typeContext, task, { type: "resume", ...arrival });
     if (change === null) return false;
+    // Several tasks go through the queue, which orders them by priority. Their resumptions also share a commit there.
+    const consumer = this.#loop.size === 1 && this.#owns(record) ? this.#consumer() : undefined;
+    const claiming = hinted && consumer && tryResumeClaim(typeContext, consumer, hinted, change);
+    if (claiming) {
+      const { succeeded, revision } = await ctx.race(claiming);
+      if (succeeded) this.#forgetNotices(task.id, revision);
+      return !succeeded;
+    }
     const { compare, success, wakeKeys } = change;
     const write = { request: { compare, success, failure: [] }, wakeKeys };
     return !(await ctx.race(commitShared(typeContext.store, write, ctx)));
+  }
+
+  /** A resumption has deleted the notices. The run may start before the watch reports that, and would read its inbox again. */
+  #forgetNotices(id: string, deletedAt: number): void {
+    const prefix = this.#typeContext.keys.notices(id);
+    for (const { key, modRevision } of this.#noticesOf(id)) {
+      if (key.startsWith(prefix) && modRevision < deletedAt) this.#forget(id, key);
+    }
+  }
+
+  #forget(id: string, key: ByteString): void {
+    const notices = this.#notices.get(id);
+    notices?.get(key)?.timer?.cancel();
+    if (notices?.delete(key) === true && notices.size === 0) this.#notices.delete(id);
   }
 
   async #reportLate(task: StoredTask | undefined, ctx: OperationContext): Promise<RequestOp[]> {
