@@ -54,6 +54,11 @@ export class Starts {
     this.#buffer = buffer;
   }
 
+  /** The number of messages that are being claimed, by the fetch loop or by senders. */
+  get arriving(): number {
+    return this.#arriving;
+  }
+
   /** Runs a write that fetches `count` messages, and tells it how many of them a free handler will start at once. */
   async fetch<T>(count: number, write: (atOnce: number) => Promise<T>): Promise<T> {
     const free = this.#buffer.waitingReceivers - this.#buffer.size - this.#arriving;

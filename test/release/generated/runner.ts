@@ -3,7 +3,7 @@
  * a program does, so many run at once, each with its own task type and workers. The same arguments give the same histories.
  */
 import { runInThisContext } from "node:vm";
-import type { Logger, Quorate, QuorateError, TaskHandle, WorkflowContext } from "../../../src/index.ts";
+import type { Logger, Quorate, QuorateError, TaskHandle, TaskType, WorkflowContext } from "../../../src/index.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
 import { defineErrors } from "./errors.ts";
 import { readFinalState } from "./final-state.ts";
@@ -22,6 +22,8 @@ export interface RunOptions {
   readonly jitterMs?: number;
   /** Replaces the context of each run of a handler, to plant a bug. */
   readonly plant?: (task: WorkflowContext, history: History) => WorkflowContext;
+  /** The workers have `eagerStart`. Their clients submit the program's task, and bursts of other tasks of its type. */
+  readonly eagerStart?: boolean;
 }
 
 const SESSION_TTL_MS = 2_000;
@@ -32,6 +34,9 @@ const QUIET_MS = 700;
 /** A task is stuck after this long without progress, and endless after this many events. */
 const STUCK_MS = 40_000;
 const MAX_EVENTS = 20_000;
+/** The prefix of the IDs of the tasks in a burst, which do not run the program. */
+const FILLER = "filler ";
+const BURSTS = 6;
 
 export async function runPrograms(
   library: Library,
@@ -73,6 +78,7 @@ class ProgramRun {
   #injecting: Promise<unknown> = Promise.resolve();
   #repairing: Promise<unknown> = Promise.resolve();
   #calls = 0;
+  #fillers = 0;
 
   constructor(shared: Shared, program: Program, name: string) {
     this.#shared = shared;
@@ -87,10 +93,12 @@ class ProgramRun {
     const { attempts = 1, earlyMessages = [], retries = [] } = this.#program;
     const history = this.#history;
     const type = this.#shared.client.tasks.type<Input, string>(this.#name);
-    await type.submit({ round: 0 }, { id: ROOT_ID, attempts });
+    const submitter = this.#shared.eagerStart ? await this.#startWorker() : type;
+    if (submitter !== type) await this.#sleep(this.#shared.client, REPORT_MS);
+    await submitter.submit({ round: 0 }, { id: ROOT_ID, attempts });
     for (const name of earlyMessages) this.#send(name);
     await this.#sending;
-    await this.#startWorker();
+    if (submitter === type) await this.#startWorker();
     void this.#watchProgress();
     for (const planned = [...retries]; ; ) {
       const error = await this.#outcome(this.#root);
@@ -121,8 +129,8 @@ class ProgramRun {
     );
   }
 
-  async #startWorker(): Promise<void> {
-    const { cluster, library, plant } = this.#shared;
+  async #startWorker(): Promise<TaskType<Input, string>> {
+    const { cluster, library, plant, eagerStart } = this.#shared;
     const { attempts = 1, schema, waitsOnChangedPath, firstDeploy, hasRate } = this.#program;
     const isOn = firstDeploy === undefined || this.#workers.length % 2 === +(firstDeploy === "on");
     const defaults = isOn ? this.#program.defaults : this.#program.otherDefaults;
@@ -132,6 +140,7 @@ class ProgramRun {
     q.store.clock.wallClock = () => this.#shared.client.store.clock.wallClock();
     const errors = defineErrors(library.NonRetryableError);
     const handler = async (input: Input, given: WorkflowContext): Promise<string> => {
+      if (given.id.startsWith(FILLER)) return await this.#sleep(q, 10).then(() => FILLER);
       const task = plant?.(given, host.history) ?? given;
       const probe = new Probe(host, input, task);
       try {
@@ -161,7 +170,7 @@ class ProgramRun {
       sleep: (ms, signal) => this.#sleep(q, ms, signal),
       onFirstCall: (at) => host.history === this.#history && this.#onFirstCall(at),
     };
-    const worker = type.start({ concurrency: 8 });
+    const worker = type.start({ concurrency: 8, ...(eagerStart && { eagerStart }) });
     worker.on("failed", ({ id, reason }) => void (id === ROOT_ID || host.history.childFailures.push({ text: reason })));
     this.#workers.push({
       kill: () => {
@@ -172,6 +181,19 @@ class ProgramRun {
       },
       drain: () => worker.drain({ timeoutMs: DRAIN_MS }).catch(except("TIMEOUT")),
     });
+    if (eagerStart) void this.#submitBursts(q, type);
+    return type;
+  }
+
+  /** A large burst exceeds the free handlers, and forms a backlog. */
+  async #submitBursts(q: Quorate, type: TaskType<Input, string>): Promise<void> {
+    const { random } = this.#shared;
+    const submit = () => type.submit({}, { id: `${FILLER}${this.#fillers++}`, priority: random.below(10) });
+    for (let burst = 0; burst < BURSTS; burst++) {
+      await this.#sleep(q, REPORT_MS + random.below(50));
+      if (this.#ended.signal.aborted) return;
+      await Promise.all(Array.from({ length: burst % 3 === 2 ? 12 : 3 }, submit));
+    }
   }
 
   #onFirstCall(at: string): void {

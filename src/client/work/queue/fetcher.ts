@@ -46,8 +46,10 @@ export class Fetcher implements ClaimControl {
   #registration: Registration | undefined;
   /** Wakes the fetch loop. Null unless the loop is sleeping. */
   #wakeUp: (() => void) | null = null;
-  /** While the loop sleeps because it found nothing: when the next delayed message is due, or Infinity. Otherwise null. */
-  #idleUntil: number | null = null;
+  /** Whether the loop sleeps because it found nothing. */
+  #isIdle = false;
+  /** Whether the loop has been idle since it last claimed a message or lacked capacity. Unlike `#isIdle`, it outlasts a poll. */
+  #hasCaughtUp = false;
   /** Counts watch notifications, so that the loop does not sleep after one that arrived during a scan. */
   #notifications = 0;
   /** Resolves when the claims of the latest scan are dispatched. */
@@ -151,7 +153,7 @@ export class Fetcher implements ClaimControl {
 
   /** Like `wake`, after a change in the consumer's capacity. An idle loop has nothing to claim, and only renews its offer. */
   onDemand(): void {
-    if (this.#idleUntil === null || !this.#options.partitions.areClean) this.wake();
+    if (!this.#isIdle || !this.#options.partitions.areClean) this.wake();
     else this.#offer();
   }
 
@@ -186,6 +188,7 @@ export class Fetcher implements ClaimControl {
         const notifications = this.#notifications;
         const capacity = this.#isRegistryStale || pause.isPaused ? 0 : this.#claimable();
         if (capacity === 0) {
+          this.#hasCaughtUp = false;
           await this.#awaitCapacity(registration, ctx);
           continue;
         }
@@ -197,6 +200,7 @@ export class Fetcher implements ClaimControl {
           await this.#idle(registration, result.nextDue, ctx);
       }
     } finally {
+      this.#hasCaughtUp = false;
       queue.sharedSlots?.withdraw();
       await registration.close();
     }
@@ -243,6 +247,7 @@ export class Fetcher implements ClaimControl {
     const scan = scanner.claim(want, ctx);
     // Claims that complete after `ctx` has ended are dispatched too, because they must be released.
     const dispatched = scan.then(({ claimed }) => {
+      if (claimed.length > 0) this.#hasCaughtUp = false;
       buffer.setBacklog(throttle.claims === "all" && fitting === capacity && 2 * claimed.length >= want);
       return dispatcher.dispatch(claimed);
     });
@@ -290,15 +295,15 @@ export class Fetcher implements ClaimControl {
   }
 
   #idleForEagerStart(reserved: number): IdlePartitions | null {
-    const { buffer, window, partitions } = this.#options;
-    if (this.#throttle.outage !== undefined) return null;
-    if (this.#idleUntil === null || this.#idleUntil <= this.#clock.wallClock() || buffer.signal.aborted) return null;
-    if (buffer.waitingReceivers <= buffer.size + reserved || window.claimable() === 0) return null;
-    // Messages that other consumers have left waiting come first too.
-    if (partitions.graceLeftMs(this.#clock.now()) === 0) return null;
-    if (partitions.dirtyExcept([]).some((partition) => partitions.isOwn(partition))) return null;
-    // Among many consumers, some own no partition.
-    return partitions.idle() ?? { revision: 0, partitions: [] };
+    const { queue, buffer, window, partitions, pause } = this.#options;
+    if (!this.#hasCaughtUp || this.#isRegistryStale || pause.isPaused || buffer.signal.aborted) return null;
+    if (this.#throttle.outage !== undefined || this.#registration?.scanner.hasDueMessages === true) return null;
+    // An idle loop has left the tickets to their owners.
+    if (!this.#isIdle && (queue.tickets?.size ?? 0) > 0) return null;
+    // One handler stays free for what a poll may find.
+    const kept = partitions.isPolling ? 1 : 0;
+    if (buffer.waitingReceivers <= buffer.size + reserved + kept || window.claimable() <= kept) return null;
+    return partitions.idleApartFromPoll(this.#clock.now());
   }
 
   /**
@@ -313,11 +318,11 @@ export class Fetcher implements ClaimControl {
     help.enrol();
     this.#offer();
     const timer = this.#polling.schedule(nextDue, () => this.wake());
-    this.#idleUntil = nextDue ?? Number.POSITIVE_INFINITY;
+    this.#isIdle = this.#hasCaughtUp = true;
     try {
       await this.#sleep(ctx);
     } finally {
-      this.#idleUntil = null;
+      this.#isIdle = false;
       timer.cancel();
     }
     this.#polling.pollIfDue();

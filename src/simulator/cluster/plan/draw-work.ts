@@ -27,6 +27,7 @@ export function withWork(plan: Plan): Plan {
   const recipes = { ...programs, ...pace, work: { ...drawWork(random), batches: plan.seed % 8 === 3 } };
   const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).bernoulli(0.3);
   if (handoffs) return withClientProcesses(plan, withHandoffs(recipes));
+  if (plan.seed % 8 === 6) return withClientProcesses(plan, withBursts(withEagerStarts(recipes)));
   return withClientProcesses(plan, plan.seed % 4 === 2 ? withEagerStarts(recipes) : recipes);
 }
 
@@ -78,6 +79,11 @@ export function withEagerStarts(plan: RecipePlan): RecipePlan {
     holdMs: Math.min(holdMs, 20),
     work: { ...work, eagerStart: true, sharedIds: Math.min(work.sharedIds, 0.3), featureShare: 0.1 },
   };
+}
+
+/** Adjusts a plan so that clients submit several tasks at once. The larger bursts exceed a worker's free handlers. */
+function withBursts(plan: RecipePlan): RecipePlan {
+  return plan.work === null ? plan : { ...plan, work: { ...plan.work, capacity: 4, burst: 6 } };
 }
 
 /**

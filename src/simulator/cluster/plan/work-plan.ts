@@ -17,6 +17,8 @@ export interface WorkPlan {
   /** The number of tasks that a worker runs concurrently. */
   readonly capacity: number;
   readonly eagerStart: boolean;
+  /** The most tasks that a client submits at once, or undefined if it submits one at a time. */
+  readonly burst?: number;
   /** Whether most workers and consumers have batch handlers. */
   readonly batches: boolean;
   /** The fraction of attempts that fail. */

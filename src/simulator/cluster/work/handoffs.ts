@@ -1,11 +1,17 @@
 import { messageIdOf } from "../../../client/work/queue/store/layout.ts";
+import { DEFAULT_PRIORITY } from "../../../client/work/queue/store/send-options.ts";
 import type { Coverage } from "../coverage.ts";
-import type { ReferenceHistory } from "../history.ts";
+import type { CommittedChange, ReferenceHistory } from "../history.ts";
 
-type Change = ReferenceHistory["changes"][number];
+type Change = Pick<CommittedChange, "events">;
 
 export const HANDOFF_COUNTER = "queue message handed off";
 export const EAGER_START_COUNTER = "task started eagerly";
+export const EAGER_CASE_COUNTERS = {
+  concurrent: "eager start beside another",
+  prioritized: "eager start with a priority",
+  backlog: "eager start beside a backlog",
+} as const;
 export const RESUME_CLAIM_COUNTER = "task claimed by its resumption";
 /** A consumer's inbox key: see `Layout.inbox`. */
 const INBOX = /^queue\/[^/]+\/\/f\/m\//;
@@ -20,12 +26,35 @@ export function countHandoffs({ changes }: ReferenceHistory, coverage: Coverage)
 
 /** Counts the new tasks that were stored and claimed in one revision, without a consumer's inbox. */
 export function countEagerStarts({ changes }: ReferenceHistory, coverage: Coverage): void {
-  const starts = changes.filter(
-    (change) =>
-      idsIn(change, "put", "f/m").length === 0 &&
-      claimedAtOnce(change).some((id) => !idsIn(change, "delete", "d").includes(id)),
-  );
-  coverage.track(EAGER_START_COUNTER, () => starts.length);
+  for (const [name, count] of eagerStartsIn(changes)) coverage.track(name, () => count);
+}
+
+/** Returns the value of `EAGER_START_COUNTER`, and of each of `EAGER_CASE_COUNTERS`. */
+export function eagerStartsIn(changes: readonly Change[]): ReadonlyMap<string, number> {
+  const { concurrent, prioritized, backlog } = EAGER_CASE_COUNTERS;
+  const counts = new Map([EAGER_START_COUNTER, concurrent, prioritized, backlog].map((name) => [name, 0]));
+  const add = (name: string, count: number): unknown => counts.set(name, (counts.get(name) ?? 0) + count);
+  // The key of each ready or delayed message, and the IDs of the claimed ones.
+  const [stored, claimed] = [new Set<string>(), new Set<string>()];
+  for (const change of changes) {
+    const keys = keysIn(change, "put", "m");
+    const ids = claimedAtOnce(change).filter((id) => !idsIn(change, "delete", "d").includes(id));
+    const started = keysIn(change, "put", "f/m").length > 0 ? [] : keys.filter((key) => ids.includes(messageIdOf(key)));
+    for (const key of started) {
+      const prefix = key.slice(0, key.indexOf("//m/") + 2);
+      add(EAGER_START_COUNTER, 1);
+      add(concurrent, Number(started.length > 1));
+      add(prioritized, Number(key.split("/").at(-2) !== `${DEFAULT_PRIORITY}`));
+      add(backlog, Number([...stored].some((other) => other.startsWith(prefix) && !claimed.has(messageIdOf(other)))));
+    }
+    for (const kind of ["m", "d"]) {
+      for (const key of keysIn(change, "delete", kind)) stored.delete(key);
+      for (const key of keysIn(change, "put", kind)) stored.add(key);
+    }
+    for (const id of idsIn(change, "delete", "c")) claimed.delete(id);
+    for (const id of idsIn(change, "put", "c")) claimed.add(id);
+  }
+  return counts;
 }
 
 /** Counts the tasks that left their delay and were claimed in one revision. */
@@ -40,9 +69,13 @@ function claimedAtOnce(change: Change): string[] {
   return idsIn(change, "put", "c").filter((id) => idsIn(change, "put", "m").includes(id));
 }
 
-/** Returns the message IDs in the keys of one kind that a revision has changed in any task type. */
-function idsIn({ events }: Change, wanted: "put" | "delete", kind: string): string[] {
+function idsIn(change: Change, wanted: "put" | "delete", kind: string): string[] {
+  return keysIn(change, wanted, kind).map(messageIdOf);
+}
+
+/** Returns the keys of one kind that a revision has changed in any task type. */
+function keysIn({ events }: Change, wanted: "put" | "delete", kind: string): string[] {
   return events
     .filter(({ type, kv }) => type === wanted && kv.key.startsWith("task/") && kv.key.includes(`//${kind}/`))
-    .map(({ kv }) => messageIdOf(kv.key));
+    .map(({ kv }) => kv.key);
 }

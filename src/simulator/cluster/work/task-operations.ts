@@ -1,10 +1,11 @@
 /** Workload operations that submit, await, reschedule, cancel and execute tasks. */
 
+import { allFinished } from "../../../client/context/all-finished.ts";
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
 import type { TaskContext } from "../../../client/work/tasks/steps/attempt-context.ts";
-import type { TaskOptions } from "../../../client/work/tasks/store/options.ts";
+import type { SubmitOptions, TaskOptions } from "../../../client/work/tasks/store/options.ts";
 import type { TaskType } from "../../../client/work/tasks/task-type.ts";
 import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
 import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.ts";
@@ -47,12 +48,13 @@ function typeOf(ctx: ClientContext): TaskType<Input, Result> {
 
 export const useTasks: Operation = async (ctx) => {
   const { random, shared } = ctx;
-  const { sharedIds, featureShare, batches } = workPlanOf(ctx);
+  const { sharedIds, featureShare, batches, burst } = workPlanOf(ctx);
   while (estimateBacklog(ctx) > MAX_BACKLOG && !shared.faultsEnded) await ctx.sleep(RETRY_DELAY_MS);
   if (!shared.faultsEnded && random.bernoulli(featureShare)) {
     return await useFeature(ctx, { type: typeOf(ctx), earlier: lastSubmitted(ctx), input: (debounced) => debounced });
   }
   if (batches && !shared.faultsEnded && random.bernoulli(0.25)) return await submitWithPoison(ctx);
+  if (burst !== undefined && !shared.faultsEnded && random.bernoulli(0.5)) return await submitBurst(ctx, burst);
   const isShared = random.bernoulli(sharedIds);
   const id = isShared ? `s${Math.floor(shared.nextNumber("shared task") / 2)}` : `t${shared.nextNumber("task")}`;
   const handle = await submit(ctx, id);
@@ -70,9 +72,17 @@ async function submitWithPoison(ctx: ClientContext): Promise<void> {
   for (const handle of await Promise.all(ids.map((id) => submit(ctx, id, true)))) await awaitResult(ctx, handle);
 }
 
-/** Submits a task, and retries while the outcome is unknown, until the workload stops. */
-async function submit(ctx: ClientContext, id: string, isLimited = false): Promise<TaskHandle<Result>> {
-  const { random, shared, incarnation } = ctx;
+/** Submits tasks of any priority at once, each of which could start eagerly. */
+async function submitBurst(ctx: ClientContext, most: number): Promise<void> {
+  const { random, shared } = ctx;
+  const submitOne = (): Promise<TaskHandle<Result>> =>
+    submitWith(ctx, `t${shared.nextNumber("task")}`, { priority: random.below(10) });
+  const handles = await allFinished(Array.from({ length: 2 + random.below(most - 1) }, submitOne));
+  for (const handle of handles) await awaitResult(ctx, handle);
+}
+
+function submit(ctx: ClientContext, id: string, isLimited = false): Promise<TaskHandle<Result>> {
+  const { random } = ctx;
   const delayMs = random.bernoulli(0.2) ? random.between(1, MAX_DELAY_MS) : 0;
   const earlier = lastSubmitted(ctx);
   const scheduling = {
@@ -80,10 +90,16 @@ async function submit(ctx: ClientContext, id: string, isLimited = false): Promis
     ...(random.bernoulli(0.3) ? { priority: random.below(10) } : {}),
     ...(earlier !== undefined && random.bernoulli(0.15) ? ({ after: [earlier], join: "settled" } as const) : {}),
   };
+  return submitWith(ctx, id, { delayMs, ...scheduling });
+}
+
+/** Submits a task, and retries while the outcome is unknown, until the workload stops. */
+async function submitWith(ctx: ClientContext, id: string, options: SubmitOptions): Promise<TaskHandle<Result>> {
+  const { shared, incarnation } = ctx;
   for (;;) {
     const submission = shared.work.submit(incarnation, JOB, id);
     try {
-      const handle = await typeOf(ctx).submit(null, { id, delayMs, ...scheduling, ...ctx.callOptions() });
+      const handle = await typeOf(ctx).submit(null, { id, ...options, ...ctx.callOptions() });
       submission.isDuplicate = handle.duplicate;
       shared.work.finished(submission, "acknowledged");
       return handle;

@@ -164,7 +164,7 @@ export class Scanner {
   /** Promotes the due messages without claiming any. */
   async promoteDue(ctx: OperationContext): Promise<void> {
     await this.#read([], ctx);
-    if (this.#hasDueMessages) await promoteAll(this.#store, this.#layout, this.#batcher, ctx);
+    if (this.hasDueMessages) await promoteAll(this.#store, this.#layout, this.#batcher, ctx);
   }
 
   /** Claims up to `want` messages and message groups. */
@@ -179,7 +179,7 @@ export class Scanner {
     let scan = this.#reusableScan(want) ?? this.#announced(want) ?? (await this.#scan(want, ctx));
     // A member of a fleet with nothing else to claim promotes afterwards, which leaves the messages to their owners.
     const promotesFirst = scan.listing.size > 0 || this.#partitions.roster.rank === null;
-    if (this.#hasDueMessages && promotesFirst && (await this.#promoteFirst(ctx))) scan = await this.#scan(want, ctx);
+    if (this.hasDueMessages && promotesFirst && (await this.#promoteFirst(ctx))) scan = await this.#scan(want, ctx);
     if (this.#pause.isPaused) return { claimed: [], nextDue: null };
     // The scan may have brought tickets.
     if (this.#tickets?.sampledAt !== undefined && this.#fair?.hasWork === true) {
@@ -225,7 +225,7 @@ export class Scanner {
   #source(): ScanSource {
     return {
       read: (reads, ctx) => this.#read(reads, ctx),
-      promoteIfDue: (ctx) => (this.#hasDueMessages ? this.#promoteFirst(ctx) : undefined),
+      promoteIfDue: (ctx) => (this.hasDueMessages ? this.#promoteFirst(ctx) : undefined),
       wanted: (candidates) => this.#wanted(candidates),
       passedOverCount: () => this.#passedOver?.size ?? 0,
     };
@@ -258,7 +258,8 @@ export class Scanner {
     return true;
   }
 
-  get #hasDueMessages(): boolean {
+  /** Whether the latest read has shown a delayed message that this consumer must promote now. */
+  get hasDueMessages(): boolean {
     return this.#nextDue !== null && this.#nextDue <= this.#store.clock.wallClock();
   }
 
@@ -337,13 +338,13 @@ export class Scanner {
     if (partitions.pendingPoll !== null) return true;
     if (partitions.roster.rank === null || this.#rotation.sweep !== null) return false;
     const [first] = partitions.selectForScan(this.#store.clock.now());
-    return first === undefined ? this.#hasDueMessages : !partitions.isOwn(first) && !this.#skipsCensus;
+    return first === undefined ? this.hasDueMessages : !partitions.isOwn(first) && !this.#skipsCensus;
   }
 
   get #expectsNothing(): boolean {
     if (!hasManyConsumers(this.#store) || this.#store.clock.now() - this.#backlogSeenAt < BUSY_MS) return false;
     if (!this.#partitions.needsLinearizableScan || this.#rotation.sweep !== null) return false;
-    return !this.#hasDueMessages && this.#partitions.dirtyExcept([]).length > 1;
+    return !this.hasDueMessages && this.#partitions.dirtyExcept([]).length > 1;
   }
 
   /** Counts the messages, and marks the partitions that have none as scanned. */
@@ -354,7 +355,7 @@ export class Scanner {
     const { emptiness } = this.#partitions;
     const [hasMany, dirty] = [hasManyConsumers(this.#store), this.#partitions.dirtyExcept([])];
     // If no wake-up has caused the count, the client may be making one for each of its consumers.
-    const isBackground = hasMany && (!this.#hasCounted || emptiness.seemsEmpty) && !this.#hasDueMessages;
+    const isBackground = hasMany && (!this.#hasCounted || emptiness.seemsEmpty) && !this.hasDueMessages;
     const read = await this.#read(censusReads(this.#layout, hasMany && dirty.length > 1), ctx, isCensus, isBackground);
     const occupied = occupiedPartitions(this.#layout, read.results) ?? dirty;
     for (const partition of dirty)
@@ -376,7 +377,7 @@ export class Scanner {
     this.#skipsCensus = census === "unknown";
     if (census === "claimed") for (const partition of dirty) partitions.markScanned(partition, revision);
     if (poll === null || isEmpty(results)) return;
-    if (census !== "claimed" || poll === "full") partitions.wakeAssigned(now);
+    if (census !== "claimed" || poll === "full") partitions.poll("assigned", now);
     if (census === "unclaimed" || (census === "unknown" && poll === "full")) partitions.suspectAll(revision, now);
   }
 
@@ -412,6 +413,7 @@ export class Scanner {
       if (unclaimed > 0) backlogs.push({ partition, unclaimed, priority });
       else this.#partitions.markScanned(partition, revision);
     }
+    if (backlogs.length > 0) this.#partitions.recordUnclaimed();
     this.#othersWaiting = backlogs.reduce((sum, { unclaimed }) => sum + unclaimed, 0);
     return backlogs;
   }
@@ -426,7 +428,7 @@ export class Scanner {
     const sweep = this.#rotation.sweep === null ? null : { ...this.#rotation.sweep };
     this.#latest = null;
     let partitions = this.#partitions.selectForScan(scannedAt, sweep?.isStealing);
-    if (partitions.length === 0 && (takesCensus || !this.#hasDueMessages)) return withoutRead(new Listing(), sweep);
+    if (partitions.length === 0 && (takesCensus || !this.hasDueMessages)) return withoutRead(new Listing(), sweep);
     const isStealing = partitions.some((partition) => !this.#partitions.isOwn(partition));
     this.#isStealing = isStealing;
     if (isStealing) want = Math.min(want, this.#stealing.batchLimit);
@@ -452,6 +454,7 @@ export class Scanner {
     }
     const found = this.#recordKeys(partitions, results.listed, Math.min(want, perPartition), sweep);
     const listing = new Listing(found);
+    if (listing.size > 0) this.#partitions.recordUnclaimed();
     listing.skipHead(skip, want);
     const priority = listing.priorityWithin(want);
     if (others.length > 0 && !Number.isNaN(priority)) {

@@ -30,6 +30,8 @@ interface PartitionState {
   /** The revision of the latest wake-up. */
   revision: number;
   own: boolean;
+  /** While it is dirty: whether a poll is the only reason, so that nothing is known to wait in it. */
+  isRoutine: boolean;
 }
 
 /** A new message that a wake-up has announced. */
@@ -71,6 +73,7 @@ export class Partitions {
       firstRevision: 0,
       revision: 0,
       own: true,
+      isRoutine: false,
     }));
   }
 
@@ -110,6 +113,27 @@ export class Partitions {
       revision = Math.max(revision, partition.revision);
     }
     return partitions.length === 0 ? null : { revision, partitions };
+  }
+
+  /**
+   * Like `idle`, but a poll that has found nothing so far does not count, and the consumer need not own a partition.
+   * Also returns null if another consumer may have left a message waiting for a grace period.
+   */
+  idleApartFromPoll(now: number): IdlePartitions | null {
+    const partitions: number[] = [];
+    let revision = 0;
+    for (const [index, partition] of this.#partitions.entries()) {
+      const mayWait = partition.dirtySince !== null && !partition.isRoutine;
+      if (mayWait && (partition.own || this.#graceLeftMs(partition, now) === 0)) return null;
+      if (!partition.own) continue;
+      partitions.push(index);
+      revision = Math.max(revision, partition.revision);
+    }
+    return { revision, partitions };
+  }
+
+  get isPolling(): boolean {
+    return this.pendingPoll !== null || this.#partitions.some((each) => each.dirtySince !== null && each.isRoutine);
   }
 
   /** Returns the partitions that may have unclaimed messages, apart from `listed`. */
@@ -158,6 +182,7 @@ export class Partitions {
     }
     // Overwrite the revision instead of keeping the maximum, because revisions can decrease after a restore.
     partition.revision = revision;
+    partition.isRoutine = false;
     if (partition.dirtySince !== null) return;
     partition.dirtySince = now;
     partition.firstRevision = revision;
@@ -180,8 +205,24 @@ export class Partitions {
     for (const partition of this.#partitions) if (partition.own) this.#forceScan(partition, now);
   }
 
+  /** Like `wakeAll` or `wakeAssigned`, when nothing suggests that a message is waiting. */
+  poll(scope: "all" | "assigned", now: number): void {
+    for (const partition of this.#partitions) {
+      if (scope === "assigned" && !partition.own) continue;
+      const isRoutine = partition.dirtySince === null || partition.isRoutine;
+      this.#forceScan(partition, now);
+      partition.isRoutine = isRoutine;
+    }
+  }
+
+  /** Records that a read has found unclaimed messages. Any dirty partition may have more. */
+  recordUnclaimed(): void {
+    for (const partition of this.#partitions) partition.isRoutine = false;
+  }
+
   /** Records that a poll has counted unclaimed messages at `revision`. Other consumers' partitions get a grace period. */
   suspectAll(revision: number, now: number): void {
+    this.recordUnclaimed();
     for (const partition of this.#partitions) {
       if (partition.dirtySince !== null) continue;
       partition.dirtySince = now;
@@ -197,6 +238,7 @@ export class Partitions {
 
   #forceScan(partition: PartitionState, now: number): void {
     this.#needsLinearizableScan = true;
+    partition.isRoutine = false;
     if (partition.dirtySince !== null) return;
     partition.dirtySince = now - GRACE_MS;
     partition.firstRevision = 0;

@@ -98,7 +98,6 @@ export class Polling {
     this.#polls += 1;
     const isFull = this.#polls % POLLS_PER_FULL_SCAN === 0;
     if (this.#partitions.roster.rank !== null) this.#partitions.pendingPoll = isFull ? "full" : "quick";
-    else if (isFull) this.#partitions.wakeAll(now);
-    else this.#partitions.wakeAssigned(now);
+    else this.#partitions.poll(isFull ? "all" : "assigned", now);
   }
 }

@@ -87,6 +87,8 @@ export class EagerConsumer {
   readonly #all: Set<EagerConsumer>;
   /** The sends that have reserved a handler. The promises never reject. */
   readonly #receiving = new Set<Promise<void>>();
+  /** How many of those are this client's sends in progress. */
+  #sending = 0;
   /** The modification revision of the consumer's key. */
   #revision: number;
   #isClosed = false;
@@ -101,11 +103,23 @@ export class EagerConsumer {
   /**
    * Calls `send` and returns its result, or returns null if the consumer cannot start the message now.
    * @param onClaim called before the result is returned, if the response shows that the message was claimed
+   * @param otherSends the client's other sends in progress. Each must have a free handler too, because it may be more urgent.
    */
-  trySend(message: ReadyMessage, send: Send, onClaim: (claim: Claim) => void): Promise<WriteResult> | null {
+  trySend(
+    message: ReadyMessage,
+    send: Send,
+    onClaim: (claim: Claim) => void,
+    otherSends: number,
+  ): Promise<WriteResult> | null {
     const operations = [firstCountOp(this.#options.layout.attempts(messageIdOf(message.key)), true)];
     const count = { prior: null, startsAtOnce: true };
-    return this.#tryClaim(message, send, { compare: [], operations, count, onClaim: (claim) => onClaim(claim) });
+    const terms: ClaimTerms = { compare: [], operations, count, onClaim: (claim) => onClaim(claim) };
+    const sent = this.#tryClaim(message, send, terms, Math.max(0, otherSends - this.#sending));
+    if (sent === null) return null;
+    const onEnd = (): void => void (this.#sending -= 1);
+    this.#sending += 1;
+    sent.then(onEnd, onEnd);
+    return sent;
   }
 
   /**
@@ -132,10 +146,11 @@ export class EagerConsumer {
     });
   }
 
-  #tryClaim(message: ReadyMessage, send: Send, terms: ClaimTerms): Promise<WriteResult> | null {
+  /** @param unreserved how many other messages need a handler, besides those that are being claimed */
+  #tryClaim(message: ReadyMessage, send: Send, terms: ClaimTerms, unreserved = 0): Promise<WriteResult> | null {
     const { batcher, layout, consumerId, starts } = this.#options;
     const { session } = batcher;
-    const idle = this.#options.idle(this.#receiving.size);
+    const idle = this.#options.idle(starts.arriving + unreserved);
     if (idle === null || this.#isClosed || !session.check()) return null;
     const compare = [
       comparison(layout.consumer(consumerId), { modRevision: this.#revision }),

@@ -409,10 +409,9 @@ export class Sender {
     send: (op: RequestOp) => Promise<WriteResult>,
   ): Promise<WriteResult> | null {
     const { handoff, eagerConsumers, sending } = this.#writer;
-    // Concurrent sends go through the queue, which orders them by priority and spreads them over the consumers.
-    if (sending === 1 && onEagerStart !== undefined) {
+    if (onEagerStart !== undefined && (sending === 1 || Number.isFinite(this.#competingSends))) {
       for (const consumer of eagerConsumers) {
-        const sent = consumer.trySend(message, send, onEagerStart);
+        const sent = consumer.trySend(message, send, onEagerStart, sending - 1);
         if (sent !== null) return sent;
       }
     }
