@@ -56,7 +56,7 @@ const REQUIRED = [
   // The data and the programs of every release, and a rolling upgrade from the latest.
   ...inFolder("test/release", ["data", "postgres-data", "surface", "types", "flag-defaults", "member-defaults"]),
   ...inFolder("test/release", ["differential", "edited-tests", "generated-programs"]),
-  ...inFolder("test/release", ["mixed-scenarios", "releases", "rolling-upgrade"]),
+  ...inFolder("test/release", ["mixed-scenarios", "releases", "rolling-upgrade", "stubs"]),
   "test/release/deployments/sample.test.ts",
   ...inFolder("test/simulation", ["partition-latency", "partition-owners", "smoke"]),
   // No request returns what its role may not read.

@@ -7,6 +7,7 @@ import { CONSUMER } from "../client/work/queue/delivery/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { checkSchedule } from "../client/work/schedules/check-schedule.ts";
+import type { UncheckedErrors } from "../client/work/tasks/store/error-catalog.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
 import type {
@@ -50,6 +51,12 @@ const declared = new WeakMap<object, Map<string | symbol, readonly Declaration[]
  * Runs the method for each task of a type. It receives the input and a `RunningTask`, and returns the task's result.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
+export function ProcessTask(
+  name: string,
+  options?: ProcessTaskOptions<UncheckedErrors> & { readonly errors?: ListedErrors },
+): MethodDecorator;
+/** The signature that stubs and mocks must match. */
+export function ProcessTask(name: string, options?: ProcessTaskOptions): MethodDecorator;
 export function ProcessTask(name: string, options?: ProcessTaskOptions<ListedErrors>): MethodDecorator {
   is.nameOf("task")(name, "@ProcessTask", "name");
   options = checkOptions("@ProcessTask", options, { ...TASK, ...WORKER, batch: batchOption, [MISPLACED]: {} });

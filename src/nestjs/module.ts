@@ -9,6 +9,7 @@
 import type { DynamicModule, FactoryProvider, Provider, Type } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
 import { QUEUE } from "../client/work/queue/queue.ts";
+import type { UncheckedErrors } from "../client/work/tasks/store/error-catalog.ts";
 import { TASK } from "../client/work/tasks/store/options.ts";
 import { connect, type ListedErrors, Quorate, type QuorateOptions, start } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED, required } from "../shared/arguments/check.ts";
@@ -58,6 +59,11 @@ export class QuorateModule {
   }
 
   /** Provides task types for `InjectTask` in the importing module. The options also apply to the types' handlers. */
+  static registerTask(
+    ...types: readonly (string | (TaskRegistration<UncheckedErrors> & { readonly errors?: ListedErrors }))[]
+  ): QuorateDynamicModule;
+  /** The signature that stubs and mocks must match. */
+  static registerTask(...types: readonly (string | TaskRegistration)[]): QuorateDynamicModule;
   static registerTask(...types: readonly (string | TaskRegistration<ListedErrors>)[]): QuorateDynamicModule {
     return featureModule("task", types, { ...TASK, [MISPLACED]: { concurrency: "set it in @ProcessTask()" } });
   }

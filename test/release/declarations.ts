@@ -13,7 +13,7 @@ export interface OneWayTypes {
   readonly outputMembers: Readonly<Record<string, readonly string[]>>;
 }
 
-interface Exported {
+export interface Exported {
   readonly name: string;
   /** The .d.ts file that declares it. */
   readonly file: string;
@@ -102,7 +102,7 @@ export function exportedMethods(entries: Readonly<Record<string, string>>): stri
   return [...lines.values()];
 }
 
-function exportsOf(entry: string): Exported[] {
+export function exportsOf(entry: string): Exported[] {
   const statements = readFileSync(entry, "utf8").match(/^export .*/gm) ?? [];
   return statements.flatMap((statement) => {
     const [, all] = /^export (?:type )?\* from "(.*)\.[jt]s";/.exec(statement) ?? [];
@@ -142,13 +142,17 @@ function returnCurrentThis(source: string, name: string): string {
   );
 }
 
+/** Renames the release's `Name` to `ReleasedName`. The other declarations then get `Name` from `specifier`. */
+export function redirect({ name, file }: Exported, specifier: string): void {
+  const source = returnCurrentThis(readFileSync(file, "utf8"), name);
+  const reexport = `import { ${SUCCESSORS[name] ?? name} as ${name} } from "${specifier}";\nexport { ${name} };\n`;
+  writeFileSync(file, source.replace(declarationOf(name), `$1 Released${name}`) + reexport);
+}
+
 /** @param local a name for the export that is unique among the checks */
 function checksOf({ name, file }: Exported, specifier: string, oneWay: OneWayTypes, local: string): string[] {
-  const source = readFileSync(file, "utf8");
-  const declaration = declarationOf(name);
-  const declared = [...source.matchAll(declaration)];
-  const redirect = `import { ${SUCCESSORS[name] ?? name} as ${name} } from "${specifier}";\nexport { ${name} };\n`;
-  writeFileSync(file, returnCurrentThis(source, name).replace(declaration, `$1 Released${name}`) + redirect);
+  const declared = [...readFileSync(file, "utf8").matchAll(declarationOf(name))];
+  redirect({ name, file }, specifier);
 
   const pairs: string[] = [];
   for (const [, , kind, parameters] of declared) {

@@ -1,28 +1,13 @@
 /** Checks that programs that compiled against a release's type declarations also compile against the current ones. */
 import assert from "node:assert/strict";
-import { execFileSync } from "node:child_process";
-import { appendFileSync, cpSync, globSync, readdirSync, readFileSync, symlinkSync, writeFileSync } from "node:fs";
+import { appendFileSync, cpSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
-import { run } from "../support/programs.ts";
-import { cached } from "./cache.ts";
+import { currentDeclarations, emptyProject, releasedDeclarations, typeCheck } from "./compiler.ts";
 import { compatibilityChecks, eraseClasses, exportedMethods, type OneWayTypes } from "./declarations.ts";
-import {
-  CURRENT,
-  copyRelease,
-  entryPoints,
-  missingHistory,
-  readJson,
-  releases,
-  temporaryDirectory,
-  V0_1,
-  V0_2,
-  V0_4,
-} from "./releases.ts";
+import { CURRENT, copyRelease, missingHistory, releases, V0_1, V0_2, V0_4 } from "./releases.ts";
 
-const TSC = join(CURRENT, "node_modules/.bin/tsc");
 const CONTEXTS = "client/work/tasks/steps/workflow-context.d.ts";
-const LIMIT = { timeoutMs: 300_000 };
 /**
  * Types that only flow into or out of the library. Never list an interface that users implement, or a type that such an
  * interface returns.
@@ -84,7 +69,7 @@ const PROGRAMS: Readonly<Record<string, readonly string[]>> = {
   "1bd7da4": SINCE_0_5,
   "8c514f1": SINCE_0_5,
   "80ea05e": SINCE_0_5,
-  b6b928b: SINCE_0_5,
+  b6b928b: [...SINCE_0_5, "stubs-0.8.ts"],
   b14e5d9: SINCE_0_5,
 };
 
@@ -109,60 +94,6 @@ function mocksOf(release: string): string {
     .replaceAll(/\bTaskContext\b/g, V0_4.includes(release) ? "WorkflowRequestContext" : "$&")
     .replaceAll(/\bTask(?=Context|Handler)/g, V0_2.includes(release) ? "Durable" : "Workflow")
     .replaceAll(": TaskWorker", ": TaskWorker<number>");
-}
-
-/** Emits a checkout's published declarations, and returns `outDir`. */
-function emitDeclarations(checkout: string, outDir: string): string {
-  const args = ["-p", join(checkout, "tsconfig.build.json"), "--outDir", outDir, "--emitDeclarationOnly", "--noCheck"];
-  execFileSync(TSC, args, { stdio: ["ignore", 2, 2], timeout: LIMIT.timeoutMs });
-  return outDir;
-}
-
-/** Adds a release's declarations to a copy of it. They are emitted once for each version of the compiler. */
-function releasedDeclarations(release: string, project: string): Record<string, string> {
-  const { version } = readJson<{ version: string }>(CURRENT, "node_modules/typescript/package.json");
-  const declarations = cached(`declarations-${release}-${version}`, (outDir) => emitDeclarations(project, outDir));
-  cpSync(declarations, join(project, "released"), { recursive: true });
-  return publicDeclarations(project, join(project, "released"));
-}
-
-/** Removes the private members from emitted declarations, and returns the file for each import specifier. */
-function publicDeclarations(checkout: string, outDir: string): Record<string, string> {
-  // Private members would make the two versions of a class incompatible whatever their public members are.
-  for (const file of globSync(join(outDir, "**/*.d.ts"))) {
-    writeFileSync(file, readFileSync(file, "utf8").replace(/^ +(#private;|protected (?!constructor).*;)$/gm, ""));
-  }
-  return Object.fromEntries(
-    Object.entries(entryPoints(checkout)).map(([subpath, source]) => [
-      join("quorate", subpath),
-      join(outDir, source.replace(/^\.\/src\/(.*)\.ts$/, "$1.d.ts")),
-    ]),
-  );
-}
-
-/** Type-checks the files in `include` against the declarations in `entries`. */
-function typeCheck(project: string, entries: Record<string, string>, include: string[]): ReturnType<typeof run> {
-  const paths = Object.fromEntries(Object.entries(entries).map(([specifier, file]) => [specifier, [file]]));
-  const compilerOptions = { paths, noUnusedLocals: false, isolatedDeclarations: false };
-  writeFileSync(join(project, "checks.json"), JSON.stringify({ extends: "./tsconfig.json", compilerOptions, include }));
-  // Parallel checkers would each resolve the same declarations, and so short a process needs little garbage collection.
-  return run(TSC, ["-p", join(project, "checks.json"), "--singleThreaded"], { ...LIMIT, env: { GOGC: "400" } });
-}
-
-/** Returns a directory with the settings and dependencies of the current checkout. */
-function emptyProject(): string {
-  const project = temporaryDirectory();
-  cpSync(join(CURRENT, "tsconfig.json"), join(project, "tsconfig.json"));
-  writeFileSync(join(project, "package.json"), '{ "type": "module" }');
-  symlinkSync(join(CURRENT, "node_modules"), join(project, "node_modules"));
-  return project;
-}
-
-let emitted: Record<string, string> | undefined;
-
-function currentDeclarations(): Record<string, string> {
-  emitted ??= publicDeclarations(CURRENT, emitDeclarations(CURRENT, join(emptyProject(), "current")));
-  return emitted;
 }
 
 /** Returns an application that has the declarations as a package, so that it can name only the exported types. */

@@ -25,7 +25,7 @@ import { SharedState } from "../../session/shared-state.ts";
 import type { HandlerParameter, MockedHandler } from "./handler-parameter.ts";
 import type { Workflow } from "./replay/replayed-task.ts";
 import { CompletionWatcher } from "./store/completion-watcher.ts";
-import type { ListedErrors } from "./store/error-catalog.ts";
+import type { ListedErrors, UncheckedErrors } from "./store/error-catalog.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./store/options.ts";
 import { TaskCipher } from "./store/task-cipher.ts";
 import {
@@ -135,15 +135,14 @@ export class Tasks {
   >(
     name: string,
     handler: HandlerParameter<NoInfer<Parsed>, Out, State, Use>,
-    // As a type parameter, `Errors` lets a stub that takes `TaskOptions` match this overload.
-    options: ValidatedTaskOptions<In, Parsed, Errors>,
+    options: ValidatedTaskOptions<In, Parsed, UncheckedErrors> & { readonly errors?: Errors },
   ): TaskDefinition<In, Out, State, Parsed>;
   // `typeof define<In, Out, State, Parsed>` also instantiates this overload, so its fourth type parameter cannot be `Use`.
   /** Defines a task type and its handler. Use the same options in every client. */
   define<In, Out, State = unknown, Parsed = never, Use extends string = "call">(
     name: string,
     handler: HandlerParameter<In, Out, State, Use>,
-    options?: TaskOptions<ListedErrors>,
+    options?: TaskOptions<UncheckedErrors> & { readonly errors?: ListedErrors },
   ): TaskDefinition<In, Out, State, [Parsed] extends [never] ? In : NoInfer<Parsed>>;
   /** The signature that stubs and mocks must match. */
   define<In, Out, State = unknown>(
@@ -163,10 +162,15 @@ export class Tasks {
   /** Returns a task type without a handler, whose input is validated and typed by `options.schema`. */
   type<In, Out, Parsed = In, Errors extends ListedErrors = ListedErrors>(
     name: string,
-    options: ValidatedTaskOptions<In, Parsed, Errors>,
+    options: ValidatedTaskOptions<In, Parsed, UncheckedErrors> & { readonly errors?: Errors },
   ): TaskType<In, Out, Parsed>;
   /** Returns a task type without a handler, for submitting tasks and awaiting their results. */
-  type<In, Out>(name: string, options?: TaskOptions<ListedErrors>): TaskType<In, Out>;
+  type<In, Out>(
+    name: string,
+    options?: TaskOptions<UncheckedErrors> & { readonly errors?: ListedErrors },
+  ): TaskType<In, Out>;
+  /** The signature that stubs and mocks must match. */
+  type<In, Out>(name: string, options?: TaskOptions): TaskType<In, Out>;
   type<In, Out>(name: string, options: TaskOptions<ListedErrors> = {}): TaskType<In, Out> {
     return new TaskType(this.#services, name, options);
   }
