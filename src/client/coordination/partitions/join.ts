@@ -9,11 +9,14 @@ import { deleteOp, isAbsent, prefixRange } from "../../kv/requests.ts";
 import { clientClosed } from "../../session/errors.ts";
 import type { Session } from "../../session/session.ts";
 import { instancePrefix, type PartitionsLayout } from "./layout.ts";
+import type { StartCondition } from "./start-condition.ts";
 
 export interface JoinSettings {
   readonly name: string;
   readonly layout: PartitionsLayout;
   readonly instanceId: string | undefined;
+  /** Outlasts a session: the members of one `own()` share it. */
+  readonly start: StartCondition;
 }
 
 /** An earlier member's keys have expired, unless sessions were lost in quick succession. Then they cost one TTL. */
@@ -53,9 +56,11 @@ export class Joiner {
 
   /** Joins once no member has the same `instanceId`. Returns null if one remains after a TTL. */
   async #succeed(instanceId: string, member: string, session: Session, ctx: OperationContext): Promise<number | null> {
-    const { layout, name } = this.#settings;
+    const { layout, name, start } = this.#settings;
     const { store, ttlMs } = session;
     const range = prefixRange(layout.members + instancePrefix(instanceId));
+    // The predecessor may be the last owner, whose keys are gone when this process joins. `minMembers` must see them first.
+    const watched = start.isMet ? range : prefixRange(layout.prefix);
     const subject = `the instanceId ${JSON.stringify(instanceId)} in partitions ${JSON.stringify(name)}`;
     using waiting = new OperationContext(store.clock, { timeoutMs: ttlMs }, ctx);
     const notice = `partitions.own: waiting up to ${ttlMs} ms for the previous process with ${subject} to leave: a lower ttlMs shortens this wait`;
@@ -63,8 +68,9 @@ export class Joiner {
     if (ttlMs > LONG_WAIT_MS) void waiting.sleep(LONG_WAIT_MS, { background: true }).then(warnOfWait, () => undefined);
     let lease: LeaseId | undefined;
     try {
-      for await (const { kvs } of listAndWatch(store, range, { signal: waiting.signal })) {
-        lease = [...kvs.values()].at(-1)?.lease;
+      for await (const { kvs, events } of listAndWatch(store, watched, { signal: waiting.signal })) {
+        if (events.some(({ type, kv }) => type === "put" && kv.key.startsWith(layout.owners))) start.noteOwner();
+        lease = [...kvs.values()].findLast(({ key }) => key.startsWith(range.key))?.lease;
         if (lease !== undefined) continue;
         // Of several successors, the condition admits one.
         const revision = await this.#create(member, isAbsent(range.key, range.rangeEnd), session, ctx);

@@ -23,15 +23,13 @@ import { FailureReport } from "./failure-report.ts";
 import { type HandlerSettings, runHandler } from "./handler.ts";
 import type { Joiner, JoinSettings } from "./join.ts";
 import { decodeOwner, encodeOwner, instancePrefix } from "./layout.ts";
-import type { StartCondition } from "./start-condition.ts";
 
 export interface MemberSettings extends HandlerSettings, JoinSettings {
   readonly count: number;
   readonly value: string;
   readonly mismatch: (storedCount: string) => QuorateError;
-  /** These two outlast a session: the members of one `own()` share them. */
+  /** Outlasts a session: the members of one `own()` share it. */
   readonly joiner: Joiner;
-  readonly start: StartCondition;
 }
 
 /** A partition that the member claims, owns or releases. */

@@ -195,17 +195,17 @@ export class Partitions {
       { ...(signal && { signal }), label: this.#description },
       ...this.#client,
     );
-    const identity = { name: this.name, layout: this.#layout, instanceId };
+    const start = new StartCondition(this.name, minMembers);
+    const joining = { name: this.name, layout: this.#layout, instanceId, start };
     const settings = {
-      ...identity,
+      ...joining,
       count: this.count,
       mismatch: this.#mismatch,
       handler,
       value,
       handOverMs,
       warn: limitedWarnings(store.clock),
-      joiner: new Joiner(identity),
-      start: new StartCondition(this.name, minMembers),
+      joiner: new Joiner(joining),
     };
     await outsideHoldScope(() => outsideTrace(() => this.#keepJoining(settings, ctx)));
   }
