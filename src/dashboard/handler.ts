@@ -16,11 +16,11 @@ import {
 } from "../shared/arguments/check.ts";
 import { type DefaultsVersion, defaultsVersion } from "../shared/arguments/defaults.ts";
 import * as is from "../shared/arguments/rules.ts";
-import { fetchHandler, nodeListener, serveNode } from "./adapters.ts";
 import { Api } from "./api.ts";
 import { fastifyPlugin } from "./fastify.ts";
 import { errorReply, HttpError, type Incoming, type Reply } from "./http.ts";
 import { Identity } from "./identity.ts";
+import { fetchHandler, nodeListener, serveAt } from "./mount.ts";
 import { checkHost, checkOrigin, parseHost } from "./origin.ts";
 import { servePage } from "./page.ts";
 
@@ -113,7 +113,7 @@ export function createDashboard(options: DashboardOptions): Dashboard {
   const close = (): Promise<void> => api.close();
   return Object.assign(nodeListener(respond, base), {
     fetch: fetchHandler(respond, base),
-    fastify: fastifyPlugin((request, response, path) => serveNode(respond, request, response, path)),
+    fastify: fastifyPlugin((request, response, path) => serveAt(respond, request, response, path)),
     close,
     [Symbol.asyncDispose]: close,
   });

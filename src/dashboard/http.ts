@@ -1,29 +1,17 @@
 /** Reads JSON requests, and builds responses with the dashboard's security headers. */
 import { messageIn } from "../client/work/tasks/state/advice.ts";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
+import type { Chunks, Reply, ServedRequest } from "../shared/node/http-adapter.ts";
 import { AS_BUTTONS } from "./advice.ts";
 
-/** A request from any kind of server. It has no socket, so no check can depend on one. */
-export interface Incoming {
-  readonly method: string;
-  /** The host and port that the browser asked for, or "". */
-  readonly host: string;
+export interface Incoming extends ServedRequest {
   /** The path below the base path, without a leading slash. */
   readonly path: string;
   /** The path with the base path. */
   readonly fullPath: string;
-  /** Aborts when the browser disconnects. */
-  readonly signal: AbortSignal;
-  header(name: string): string | undefined;
-  /** Returns the unread body, or what other middleware has made of it: undefined if it has kept nothing. */
-  body(): { readonly chunks: AsyncIterable<Uint8Array> | readonly Uint8Array[] } | { readonly consumed: unknown };
 }
 
-export interface Reply {
-  readonly status: number;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body: string;
-}
+export type { Reply };
 
 /** The body of every error response. */
 export interface ErrorBody {
@@ -112,7 +100,7 @@ export async function readJson(request: Incoming): Promise<unknown> {
   }
 }
 
-async function readBytes(source: AsyncIterable<Uint8Array> | readonly Uint8Array[]): Promise<Buffer> {
+async function readBytes(source: Chunks): Promise<Buffer> {
   const chunks: Uint8Array[] = [];
   let size = 0;
   for await (const chunk of source) {

@@ -1,5 +1,6 @@
 /** Reads a request's JSON body, within limits and without rounding its integers. */
 import { parseExact } from "../../shared/arguments/json.ts";
+import type { Chunks } from "../../shared/node/http-adapter.ts";
 import { ApiError, badRequest } from "./errors.ts";
 import type { Incoming } from "./route.ts";
 
@@ -14,7 +15,7 @@ export async function readBody({ headers, body }: Incoming, maxBytes: number, si
   if (!/^application\/json\s*(;|$)/i.test(headers.get("content-type") ?? ""))
     throw new ApiError(415, "INVALID_ARGUMENT", 'the body must be JSON: send "Content-Type: application/json"');
   checkSize(Number(headers.get("content-length")));
-  const source = body();
+  const source = sourceOf(body());
   if ("parsed" in source) {
     checkValue(source.parsed, true);
     checkSize(Buffer.byteLength(JSON.stringify(source.parsed)));
@@ -33,6 +34,15 @@ export async function readBody({ headers, body }: Incoming, maxBytes: number, si
     throw error instanceof ApiError ? error : badRequest("the body is incomplete: send the request again");
   }
   return parse(Buffer.concat(chunks));
+}
+
+function sourceOf(body: ReturnType<Incoming["body"]>): { chunks: Chunks } | { parsed: unknown } {
+  if ("chunks" in body) return body;
+  const { consumed } = body;
+  if (consumed === undefined)
+    throw new Error("other middleware has consumed the request's body: mount the API before it");
+  if (typeof consumed === "string") return { chunks: [Buffer.from(consumed)] };
+  return Buffer.isBuffer(consumed) ? { chunks: [consumed] } : { parsed: consumed };
 }
 
 function parse(bytes: Uint8Array): unknown {

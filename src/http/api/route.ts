@@ -1,25 +1,20 @@
-/** What the adapters, the dispatcher and the routes pass to each other. */
+/** What the dispatcher and the routes pass to each other. */
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
 import type { TaskType } from "../../client/work/tasks/task-type.ts";
+import type { Reply, ServedRequest } from "../../shared/node/http-adapter.ts";
 import type { ErrorFilter } from "./errors.ts";
 import { wholeJson } from "./json.ts";
 import type { Settings, TaskApiAccess, TaskApiSubmitOptions } from "./options.ts";
 import type { Shape } from "./shapes.ts";
 
+export type { Reply };
+
 /** A request from any server. */
-export interface Incoming extends Pick<TaskApiAccess, "headers" | "request" | "frameworkRequest"> {
-  readonly method: string;
+export interface Incoming
+  extends Pick<ServedRequest, "method" | "signal" | "body">,
+    Pick<TaskApiAccess, "headers" | "request" | "frameworkRequest"> {
   /** The path below the mount point and the query, still percent-encoded. */
   readonly url: string;
-  /** Aborted when the caller disconnects. */
-  readonly signal: AbortSignal;
-  readonly body: () => { readonly chunks: AsyncIterable<Uint8Array> | Uint8Array[] } | { readonly parsed: unknown };
-}
-
-export interface Reply {
-  readonly status: number;
-  readonly headers: Readonly<Record<string, string>>;
-  readonly body: string | ReadableStream<Uint8Array> | null;
 }
 
 /** The task that a request names, before it is authorized. */

@@ -3,9 +3,11 @@
  * depends on no state between requests, so any number of servers can share one address. `routes.ts` lists the operations.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
-import { below, mountInFastify, serveFetch, serveNode } from "./adapters.ts";
+import { isMounted, type ServedRequest, serveFetch, serveNode } from "../../shared/node/http-adapter.ts";
 import { Dispatcher } from "./dispatcher.ts";
+import { mountInFastify } from "./fastify.ts";
 import { settingsOf, type TaskApiOptions } from "./options.ts";
+import type { Incoming, Reply } from "./route.ts";
 
 /** A request listener for `http.createServer(api)`, or for `app.use(path, api)` in Express. */
 export interface TaskApi extends AsyncDisposable {
@@ -30,17 +32,31 @@ export interface TaskApi extends AsyncDisposable {
 export function taskApi(options: TaskApiOptions): TaskApi {
   const settings = settingsOf(options);
   const dispatcher = new Dispatcher(settings);
+  const respond = (
+    { method, signal, body, allHeaders }: ServedRequest,
+    url: string,
+    request: Incoming["request"],
+    frameworkRequest: unknown = request,
+  ): Promise<Reply> =>
+    dispatcher.respond({ method, url, headers: allHeaders(), signal, body, request, frameworkRequest });
   const listener = (request: IncomingMessage, response: ServerResponse): void => {
-    // Express has already removed its mount path.
-    const basePath = "baseUrl" in request && request.baseUrl !== "" ? "" : settings.basePath;
-    serveNode(dispatcher, request, response, below(basePath, request.url ?? ""));
+    const basePath = isMounted(request) ? "" : settings.basePath;
+    serveNode(request, response, (served) => respond(served, below(basePath, served.url), request));
   };
   const close = (): Promise<void> => dispatcher.close();
   return Object.assign(listener, {
     fetch: (request: Request, frameworkRequest?: unknown) =>
-      serveFetch(dispatcher, request, settings.basePath, frameworkRequest),
-    fastify: async (instance: object) => mountInFastify(dispatcher, instance),
+      serveFetch(request, (served) => respond(served, below(settings.basePath, served.url), request, frameworkRequest)),
+    fastify: async (instance: object) =>
+      mountInFastify(instance, (request, response, url, frameworkRequest) =>
+        serveNode(request, response, (served) => respond(served, url, request, frameworkRequest)),
+      ),
     close,
     [Symbol.asyncDispose]: close,
   });
+}
+
+/** Returns the rest of `url`, or a URL that matches no route. */
+function below(basePath: string, url: string): string {
+  return url.startsWith(`${basePath}/`) ? url.slice(basePath.length) : "";
 }
