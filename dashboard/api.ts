@@ -1,6 +1,9 @@
 /** Calls to the dashboard's server. URLs are relative, so the app works under any base path. */
 import type { ActionName, ErrorBody, Input, Output, QueryName } from "../src/dashboard/protocol.ts";
 
+/** The dashboard's URL relative to the page. It is empty if the page's address ends with a slash. */
+const DIRECTORY = document.documentElement.dataset["directory"] ?? "";
+
 /**
  * The request timeouts are slightly longer than the server's, so that the server's more specific error arrives first.
  */
@@ -39,7 +42,7 @@ export async function request<T>(
   signal?: AbortSignal,
   timeoutMs = QUERY_TIMEOUT_MS,
 ): Promise<T> {
-  const response = await fetch(`api/${name}`, {
+  const response = await fetch(`${DIRECTORY}api/${name}`, {
     method: "POST",
     headers: { "content-type": "application/json" },
     body: JSON.stringify(input),

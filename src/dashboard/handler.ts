@@ -38,6 +38,11 @@ export interface DashboardOptions {
   readonly allowedHosts?: readonly string[];
   /** The prefix to remove from `request.url`. Not needed with Express or Fastify. */
   readonly basePath?: string;
+  /**
+   * Whether the page's address is redirected to the form with a trailing slash; default true. With false, both forms
+   * serve the page. Set false if your server removes trailing slashes, as Next.js does.
+   */
+  readonly trailingSlash?: boolean | undefined;
   /** Keys as for `encrypted()`. Every visitor who may read an encrypted value then sees its content. The first key encrypts. */
   readonly encryptionKeys?: readonly EncryptionKey[] | undefined;
 }
@@ -68,6 +73,7 @@ const DASHBOARD: Spec<DashboardOptions> = {
     rule('a host such as "ops.example.com"', (host) => typeof host === "string" && parseHost(host) !== null),
   ),
   basePath: is.matching(/^\/[^?#\s]*$/, 'a path such as "/admin/quorate"'),
+  trailingSlash: addedLater(is.exactBoolean),
   // `encrypted()` checks the keys without quoting them.
   encryptionKeys: addedLater(is.anything),
   // Reject unknown options. Ignoring one, such as `auth`, could leave the dashboard less protected than intended.
@@ -88,6 +94,7 @@ export function createDashboard(options: DashboardOptions): Dashboard {
     readOnly = false,
     allowedHosts = [],
     basePath = "",
+    trailingSlash = true,
     encryptionKeys,
     ...source
   } = checkOptions("createDashboard", options, DASHBOARD);
@@ -104,7 +111,7 @@ export function createDashboard(options: DashboardOptions): Dashboard {
       const message = `${request.method} is not allowed here: use ${methods[0]}`;
       return errorReply(new HttpError(405, "INVALID_ARGUMENT", message), { allow: methods.join(", ") });
     }
-    if (route === undefined) return await servePage(request);
+    if (route === undefined) return await servePage(request, trailingSlash);
     checkOrigin(request, allowedHosts);
     return await api.call(route, request);
   }

@@ -45,6 +45,7 @@ export class QuorateDashboardController {
   /** @internal Injected by Nest. */
   declare readonly quorateDashboards: Dashboards;
   readonly #dashboard: Dashboard;
+  readonly #redirects: boolean;
 
   /** @throws QuorateError `INVALID_ARGUMENT` naming the invalid option */
   constructor(options: Omit<DashboardOptions, "basePath">) {
@@ -52,6 +53,7 @@ export class QuorateDashboardController {
       throw invalidArgument(`${new.target.name}: the option basePath is not allowed: set the path with @Controller()`);
     }
     this.#dashboard = createDashboard(options);
+    this.#redirects = options.trailingSlash !== false;
   }
 
   /** @internal The handler of all routes. */
@@ -63,13 +65,13 @@ export class QuorateDashboardController {
     const { url } = raw;
     const path = [request.params.first, request.params.second].filter((part) => part !== undefined).join("/");
     const lastSegment = pathOf(url).split("/").at(-1);
-    if (path === "" && lastSegment !== "") {
+    if (path === "" && lastSegment !== "" && this.#redirects) {
       rawResponse.writeHead(302, { location: `./${lastSegment}/${PAGE}` }).end();
       return;
     }
     // The dashboard reads both URLs before it returns. The application's logger reads them later.
     const { originalUrl } = raw as { originalUrl?: string };
-    Object.assign(raw, { originalUrl: "/", url: path === PAGE ? "/" : `/${path}` });
+    Object.assign(raw, { originalUrl: path === "" ? url : "/", url: path === PAGE ? "/" : `/${path}` });
     dashboard(raw, rawResponse);
     Object.assign(raw, { originalUrl, url });
   }
