@@ -13,7 +13,7 @@ import type { Pool } from "./connection/pool.ts";
 import { warnIfSealed } from "./connection/seal.ts";
 import { checkSubscriptions } from "./connection/subscriptions.ts";
 import { type ServerSurvey, surveyServer, surveyTables } from "./connection/survey.ts";
-import { type Dialler, diallerFor, type PostgresTarget } from "./connection/target.ts";
+import { diallerFor, type PostgresTarget } from "./connection/target.ts";
 import type { PostgresOptions } from "./options.ts";
 import { schemaOf } from "./schema-option.ts";
 import { findPending } from "./sql/v4/pending-index.ts";
@@ -57,7 +57,7 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
       const { clock, database } = store;
       let spare: Promise<unknown> | undefined;
       const { durability, isPending, compactsNow } = await withReconnect(database.pool, ctx, (connection) => {
-        spare ??= openSpare(store, dialler);
+        spare ??= openSpare(store);
         return check(connection, store, settings, { clock, ctx, note });
       });
       if (spare !== undefined)
@@ -102,13 +102,10 @@ async function check(
 }
 
 /** Opens the second connection during the checks, because a first write needs a lease and a read at the same time. */
-async function openSpare({ clock, database, lifetime }: PostgresStore, dialler: Dialler): Promise<void> {
+async function openSpare({ clock, database, lifetime }: PostgresStore): Promise<void> {
   using ctx = new OperationContext(clock, { timeoutMs: SPARE_TIMEOUT_MS }, lifetime);
-  const setUp = async (connection: Connection): Promise<void> => {
-    if (dialler.isDirect !== false && !connection.isOwnSession) await connection.setUp();
-  };
   // The call that needs the connection tries again, and reports the failure.
-  await database.pool.use(ctx, setUp).catch(() => undefined);
+  await database.pool.use(ctx, () => Promise.resolve()).catch(() => undefined);
 }
 
 /** Repeats `setUp` if its connection is closed midway, as by `idle_session_timeout` while a starting process is busy. */

@@ -12,6 +12,7 @@ import { type PoolCall, PoolQueue } from "../../../connection/overload/pool-queu
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { Demand } from "./demand.ts";
 import { isOverLimit, sqlStateOf } from "./errors.ts";
+import { Openings } from "./openings.ts";
 import type { Connection } from "./pg.ts";
 import {
   type CallKind,
@@ -34,7 +35,10 @@ const MAX_WAIT_MS = 1_000;
 const CALLS_PER_BACKGROUND = 3;
 /** Overdue renewals overlap, each on a connection of its own. The long poll also counts. */
 const MAX_RESERVED = 4;
-/** A lease's statement that takes longer may be on a dead connection. One that waits longer opens another. */
+/**
+ * A lease's statement that takes longer may be on a dead connection. One that waits longer opens another. A connection
+ * that takes longer to open may be in a pooler's queue.
+ */
 const OVERDUE_MS = 200;
 const WAIT_CHECK_MS = 25;
 const IDLE_CHECK_MS = 1_000;
@@ -59,7 +63,8 @@ export type Purpose = Exclude<QueueName, "background">;
 
 interface Loan {
   readonly purpose: Purpose;
-  readonly connection: Connection;
+  /** It may be replaced while it opens. */
+  connection: Connection;
   /** Null if the connection was open already. */
   readonly opened: Promise<void> | null;
   readonly since: number;
@@ -95,6 +100,7 @@ export class Pool {
   readonly #isEager: boolean;
   readonly #demand: Demand;
   readonly #all = new Set<Connection>();
+  readonly #openings: Openings<Loan>;
   readonly #outdated = new WeakSet<Connection>();
   /** Calls take and return connections at the end, and the others at the start, so spare ones age in between. */
   #idle: Idle[] = [];
@@ -130,6 +136,15 @@ export class Pool {
     this.#isEager = isEager;
     this.#demand = new Demand(clock);
     this.limit = new ServerLimit(clock, dialler.name);
+    this.#openings = new Openings(clock, {
+      onOverdue: () => this.#serveWaiters(false),
+      onSpareDelayed: () => this.limit.onQueued(),
+      onSpareSettled: (connection, failure) => {
+        if (failure === null) this.limit.onAccepted();
+        else if (isOverLimit(failure.error)) this.#onRefused(failure.error);
+        this.#takeBack(connection, "call", failure === null);
+      },
+    });
   }
 
   /**
@@ -211,12 +226,13 @@ export class Pool {
 
   /** Resolves to null if the server is full, and the pool has another connection to wait for. */
   async #run<T>(loan: Loan, ctx: OperationContext, work: (connection: Connection) => Promise<T>): Promise<Outcome<T>> {
-    let hasOpened = loan.opened === null;
+    const { connection, opened } = loan;
+    let hasOpened = opened === null;
     try {
-      if (!hasOpened) {
-        await loan.opened;
+      if (opened !== null) {
+        await this.#openings.wait(loan, opened, Math.min(OVERDUE_MS, ctx.remainingMs / 4));
         hasOpened = true;
-        this.limit.onAccepted();
+        if (loan.connection === connection) this.limit.onAccepted();
       }
       ctx.throwIfDone();
       const sentAt = this.#clock.now();
@@ -228,12 +244,16 @@ export class Pool {
     } catch (error) {
       const isRefused = !hasOpened && isOverLimit(error);
       const others = this.#all.size - 1;
-      if (isRefused) this.limit.onRefused(error);
-      if (isRefused && others <= this.#reserved) this.onShortage();
+      if (isRefused) this.#onRefused(error);
       this.#release(loan, error === ctx.reason || HARMLESS.test(sqlStateOf(error) ?? ""));
       if (isRefused && others > 0) return null;
       throw error;
     }
+  }
+
+  #onRefused(error: unknown): void {
+    this.limit.onRefused(error);
+    if (this.#all.size - 1 <= this.#reserved) this.onShortage();
   }
 
   /** Returns undefined if no call of the queue could share the loan's statement. */
@@ -293,6 +313,7 @@ export class Pool {
 
   #serveWaiters(isCheck: boolean): void {
     for (const queue of QUEUES) {
+      this.#openings.replace((loan) => (loan.purpose === queue ? this.#replacementFor(loan) : undefined));
       if (queue === "call" && this.#callsSinceBackground >= CALLS_PER_BACKGROUND)
         this.#serveNext("background", isCheck);
       while (this.#serveNext(queue, isCheck));
@@ -337,9 +358,11 @@ export class Pool {
     if (now - this.#takenAt > MAX_UNUSED_MS) this.renew();
     this.#takenAt = now;
     this.#closeIdle(({ connection, since }) => !connection.isOpen || this.#clock.now() - since > MAX_UNUSED_MS);
-    const isFull = this.limit.refusal !== null && this.#all.size > 0;
+    const isRefused = this.limit.refusal !== null && this.#all.size > 0;
     const choice =
-      purpose === "call" ? this.#chooseForCall(isFull, isOverdue) : this.#chooseReserved(purpose, isFull, isOverdue);
+      purpose === "call"
+        ? this.#chooseForCall(isRefused || this.#isStalled, isOverdue)
+        : this.#chooseReserved(purpose, isRefused, isOverdue);
     if (choice === undefined) return null;
     if (choice !== "new") this.#idle.splice(this.#idle.indexOf(choice), 1);
     const { connection, opened } =
@@ -355,26 +378,53 @@ export class Pool {
     return loan;
   }
 
+  /** The number of connections that have responded. */
+  get #open(): number {
+    return this.#all.size - this.#openings.size;
+  }
+
+  /** Whether some connections work, while a new one is overdue. */
+  get #isStalled(): boolean {
+    return this.#openings.isOverdue && this.#open > 0;
+  }
+
+  /** Takes an idle connection for a loan whose own is still opening. A lease trusts only one that has responded since. */
+  #replacementFor({ purpose, since }: Loan): Connection | undefined {
+    const idle = purpose === "call" ? this.#idleForCall(true) : this.#idle.find((each) => each.since >= since);
+    if (idle === undefined || !idle.connection.isOpen) return undefined;
+    this.#idle.splice(this.#idle.indexOf(idle), 1);
+    return idle.connection;
+  }
+
+  /** Calls leave a connection to leases, unless it is the only one that the pool can get. */
+  #idleForCall(isFull: boolean): Idle | undefined {
+    const { lease, longPoll } = this.#loans;
+    const isSpare = this.#idle.length + lease.size + longPoll.size > this.#reserved;
+    return isSpare || (isFull && this.#open === 1) ? this.#idle.at(-1) : undefined;
+  }
+
   #backgroundLimit(isOverdue: boolean): number {
-    const available = this.limit.refusal === null ? this.#size : Math.min(this.#size, this.#all.size - this.#reserved);
+    const isFull = this.limit.refusal !== null || this.#isStalled;
+    const available = isFull ? Math.min(this.#size, this.#open - this.#reserved) : this.#size;
     return isOverdue || this.#isEager || this.#demand.isHigh ? Math.max(1, available - 1) : 1;
   }
 
   #chooseForCall(isFull: boolean, isOverdue: boolean): Idle | "new" | undefined {
     const [calls, total] = [this.#loans.call.size, this.#all.size];
     if (calls >= this.#size) return undefined;
-    if (this.#idle.length > 0 && (calls + this.#reserved < total || (isFull && total === 1))) return this.#idle.at(-1);
+    const idle = this.#idleForCall(isFull);
+    if (idle !== undefined) return idle;
     const isBehindBackground = calls > 0 && calls === this.#backgroundLoans.size;
     const isLight = (calls < LIGHT_CALLS && total <= LIGHT_CALLS) || isBehindBackground;
     return !isFull && (isLight || isOverdue || this.#isEager || this.#demand.isHigh) ? "new" : undefined;
   }
 
-  #chooseReserved(purpose: Purpose, isFull: boolean, isOverdue: boolean): Idle | "new" | undefined {
+  #chooseReserved(purpose: Purpose, isRefused: boolean, isOverdue: boolean): Idle | "new" | undefined {
     const { lease, longPoll } = this.#loans;
     if (lease.size + longPoll.size >= MAX_RESERVED) return undefined;
-    if (isFull) return this.#idle[0];
+    if (isRefused) return this.#idle[0];
     const [oldest] = lease;
-    if (oldest === undefined) return this.#idle[0] ?? "new";
+    if (oldest === undefined) return this.#idle[0] ?? (isOverdue || !this.#isStalled ? "new" : undefined);
     const overdueAt = oldest.since + OVERDUE_MS;
     if (purpose === "longPoll" || this.#clock.now() < overdueAt)
       return this.#idle[0] ?? (isOverdue ? "new" : undefined);
@@ -383,9 +433,12 @@ export class Pool {
   }
 
   #release(loan: Loan, isUsable: boolean): void {
-    const { connection, purpose } = loan;
-    this.#loans[purpose].delete(loan);
+    this.#loans[loan.purpose].delete(loan);
     this.#backgroundLoans.delete(loan);
+    this.#takeBack(loan.connection, loan.purpose, isUsable);
+  }
+
+  #takeBack(connection: Connection, purpose: Purpose, isUsable: boolean): void {
     const isIntact = isUsable && connection.isOpen && !this.#isClosed;
     if (isIntact && this.#keepsConnections && !this.#outdated.has(connection)) {
       this.#idle[purpose === "call" ? "push" : "unshift"]({ connection, since: this.#clock.now() });
@@ -426,7 +479,7 @@ export class Pool {
       this.#idleTimer = null;
       const most = this.#demand.isGone && !this.#isEager ? LIGHT_CALLS + 1 : Number.POSITIVE_INFINITY;
       const usedBefore = this.#clock.now() - IDLE_MS;
-      this.#closeIdle(({ since }) => this.#all.size > (since <= usedBefore ? 1 + this.#reserved : most));
+      this.#closeIdle(({ since }) => this.#open > (since <= usedBefore ? 1 + this.#reserved : most));
       this.#scheduleIdleCheck();
     });
   }

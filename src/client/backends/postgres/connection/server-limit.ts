@@ -3,6 +3,7 @@ import type { Clock } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { classify } from "./errors.ts";
+import { SPARE_WARN_MS } from "./openings.ts";
 
 /** Each refusal costs the server a process and a line in its log. */
 const RETRY_MS = 1_000;
@@ -28,6 +29,13 @@ export class ServerLimit {
 
   onAccepted(): void {
     this.#refusals = null;
+  }
+
+  /** Call it when a new connection has not responded for `SPARE_WARN_MS`, although another one works. */
+  onQueued(): void {
+    const problem = `a new connection to ${this.#server} has not responded for ${SPARE_WARN_MS} ms, so calls and events may be delayed`;
+    const remedy = "if a pooler has no server connection for it, enlarge its pool";
+    logOf(this.#clock).warnOnce(`${problem}: ${remedy}`, "QUORATE_POSTGRES");
   }
 
   onRefused(cause: unknown): void {

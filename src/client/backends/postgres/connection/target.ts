@@ -34,7 +34,10 @@ export interface Dialler {
   isDirect?: boolean;
   /** Whether the server refused the last connection because it has too many. */
   isAtLimit?: boolean;
-  /** Returns the connection at once, so that the caller can destroy it while it opens. */
+  /**
+   * Returns the connection at once, so that the caller can destroy it while it opens. Except for the first, which
+   * is checked next, it has opened only once it has run a statement, because a pooler may queue it after the login.
+   */
   dial(): { readonly connection: Connection; readonly opened: Promise<void> };
 }
 
@@ -79,19 +82,20 @@ function diallerOf({ Client, config, address }: Configured, prepare?: (client: P
     name: `PostgreSQL at ${address}`,
     dial() {
       const connection = new Connection(create);
+      const isFirst = !hasConnected;
       const open = async (): Promise<void> => {
         const connecting = connection.client.connect();
         connection.unref();
         await connecting;
         connection.unref();
         await prepare?.(connection.client);
-        if (dialler.isDirect === true) await connection.setUp();
+        if (!isFirst) await (dialler.isDirect === false ? connection.query("SELECT 1") : connection.setUp());
         dialler.isAtLimit = false;
         hasConnected = true;
       };
       const fail = (error: unknown): never => {
         dialler.isAtLimit = isOverLimit(error);
-        if (hasConnected) markFailedLogin(error);
+        if (!isFirst) markFailedLogin(error);
         throw error;
       };
       return { connection, opened: open().catch(fail) };

@@ -105,6 +105,8 @@ export class Notifications {
   }
 
   async #connect(): Promise<void> {
+    // A pooler in transaction mode would accept LISTEN, and deliver nothing.
+    if (!this.#hasOwnUrl && this.#dialler.isDirect === false) return this.close();
     this.#state = "connecting";
     const attempt = ++this.#attempt;
     const { pool, schema } = this.#database;
@@ -114,7 +116,7 @@ export class Notifications {
       this.#connection = connection;
       this.#after(CHECK_MS, () => connection.destroy());
       await opened;
-      // A pooler in transaction mode would accept LISTEN, and deliver nothing.
+      // The address may lead to a pooler by now.
       if (!this.#hasOwnUrl && !connection.isOwnSession && !(await connection.isDirect())) {
         connection.end();
         this.#connection = null;
