@@ -44,6 +44,7 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
     listenDialler: listenUrl === undefined ? dialler : await diallerFor(listenUrl, tls),
     timeoutMs: options.timeoutMs ?? 5_000,
     maxConnections: options.maxConnections ?? 4,
+    maxTotalConnections: options.maxTotalConnections ?? Number.POSITIVE_INFINITY,
     eagerConnections: options.eagerConnections ?? false,
     maxRequestBytes: options.maxRequestBytes ?? DEFAULT_MAX_REQUEST_BYTES,
     pollMs: options.pollMs ?? 50,
@@ -64,7 +65,8 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
         await endsWithin(clock, spare, { timeoutMs: Math.min(SPARE_WAIT_MS, ctx.remainingMs / 4) });
       await store.start(ctx, compactsNow);
       const direct = dialler.isDirect === true ? dialler : settings.listenDialler;
-      const pendingIndex = isPending ? new PendingIndex(store, settings.schema, direct) : null;
+      const builder = Number.isFinite(settings.maxTotalConnections) ? null : direct;
+      const pendingIndex = isPending ? new PendingIndex(store, settings.schema, builder) : null;
       return { store, durability, pendingIndex, close: () => store.close() };
     } catch (error) {
       await store.close();

@@ -4,6 +4,7 @@ import { timerDuration } from "../../../shared/arguments/times.ts";
 import { QUORATE, type QuorateOptions } from "../../api/quorate.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
 import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
+import { MIN_TOTAL_CONNECTIONS } from "./connection/total.ts";
 import { schemaName } from "./sql/schema.ts";
 
 /** Options of `connect`. */
@@ -16,6 +17,11 @@ export interface PostgresOptions extends QuorateOptions, Omit<BackendOptions, "s
   readonly timeoutMs?: number;
   /** The most connections for calls. Leases and notifications each use another. Default 4. */
   readonly maxConnections?: number;
+  /**
+   * The most connections for all purposes: calls, leases and notifications. At least 2. With 2, the client does not
+   * listen, even with `listenUrl`, and polls every `pollMs`. Default: no limit besides `maxConnections`.
+   */
+  readonly maxTotalConnections?: number;
   /** Opens up to `maxConnections` as soon as calls overlap, instead of only under a lasting load. Default false. */
   readonly eagerConnections?: boolean;
   /** The most bytes of keys and values in one request. Default 1.5 MiB, as on a cluster. */
@@ -46,6 +52,7 @@ export const POSTGRES_OPTIONS: Spec<PostgresOptions> = {
   tls: GRPC.tls,
   timeoutMs: timerDuration,
   maxConnections: is.integer(1, 1_000),
+  maxTotalConnections: addedLater(is.integer(MIN_TOTAL_CONNECTIONS)),
   eagerConnections: addedLater(is.boolean),
   maxRequestBytes: is.integer(1, 64 << 20),
   listenUrl: is.secret(is.nonEmptyText, "a postgres:// URL"),

@@ -17,10 +17,11 @@ import { asBase64, RAISED, type Schema } from "../sql/schema.ts";
 import { notify } from "../sql/v3/notifications.ts";
 import { bytesOf, Reader } from "../store/wire.ts";
 import { classify, hadNoEffect, isMissing, isSealed, sqlStateOf } from "./errors.ts";
+import type { Purpose } from "./loans.ts";
 import { NotifyWaits } from "./notify-waits.ts";
 import { Outages } from "./outages.ts";
 import type { Connection, Row } from "./pg.ts";
-import { Pool, type Purpose } from "./pool.ts";
+import { Pool } from "./pool.ts";
 import type { CallKind, Sharer, TakeWaiting } from "./queueing.ts";
 import type { Dialler } from "./target.ts";
 import { Transfers } from "./transfers.ts";
@@ -78,6 +79,8 @@ export interface DatabaseOptions {
   readonly progress: ProgressMonitor;
   readonly maxConnections: number;
   readonly eagerConnections: boolean;
+  /** Returns the most connections of the pool. */
+  readonly total: () => number;
   readonly onRetry: (description: string, error: QuorateError) => void;
 }
 
@@ -102,7 +105,13 @@ export class Database {
     this.schema = options.schema;
     this.#outages = new Outages(options.progress, options.clock);
     this.#transfers = new Transfers(options.clock);
-    this.pool = new Pool(options.dialler, options.clock, options.maxConnections, options.eagerConnections);
+    this.pool = new Pool(
+      options.dialler,
+      options.clock,
+      options.maxConnections,
+      options.eagerConnections,
+      options.total,
+    );
     this.#notifyWaits = new NotifyWaits(this.pool, options.schema, options.clock);
     this.identity.onChange(() => this.pool.renew());
   }

@@ -96,7 +96,8 @@ const REMEDIES: readonly (readonly [RegExp, string])[] = [
 
 /** Returns the remedy for a failure to connect, unless it is a plain network error. */
 export function remedyFor(error: unknown): string | undefined {
-  if (isOverLimit(error)) return "close idle clients, raise the server's limit, lower maxConnections, or use a pooler";
+  if (isOverLimit(error))
+    return "close idle clients, raise the server's limit, lower maxConnections, set maxTotalConnections, or use a pooler";
   const text = `${String((Object(error) as { readonly code?: unknown }).code)} ${messageOf(error)}`;
   return REMEDIES.find(([pattern]) => pattern.test(text))?.[1];
 }

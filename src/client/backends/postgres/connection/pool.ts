@@ -1,17 +1,18 @@
 /**
  * A small connection pool whose waits and queries end with an `OperationContext`. It opens few connections unless the
- * load lasts, keeps one from calls for the sake of leases, and makes do with those that it has if the server is full.
- * Background work has a queue of its own, and leaves a connection to the other calls.
+ * load lasts, keeps one from calls for the sake of leases, and makes do with those that it has if the server is full
+ * or it has reached its total. Background work has a queue of its own, and leaves a connection to the other calls.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { BACKGROUND } from "../../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
 import { storeErrors } from "../../../connection/errors.ts";
-import { type PoolCall, PoolQueue } from "../../../connection/overload/pool-queue.ts";
+import { PoolQueue } from "../../../connection/overload/pool-queue.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { Demand } from "./demand.ts";
 import { isOverLimit, sqlStateOf } from "./errors.ts";
+import { type Idle, type Loan, type Purpose, QUEUES, type QueueName, type Share, type Waiter } from "./loans.ts";
 import { Openings } from "./openings.ts";
 import type { Connection } from "./pg.ts";
 import {
@@ -56,46 +57,14 @@ const SUSPECT_LATENCIES = 4;
 /** The SQLSTATEs after which a session is still a usable primary: Quorate's own, conflicts and the server's timeouts. */
 const HARMLESS = /^(QR|40|55P03|57014)/;
 
-/** In the order of priority. A background statement is a call, and only calls count towards the pool's size. */
-const QUEUES = ["lease", "call", "background", "longPoll"] as const;
-type QueueName = (typeof QUEUES)[number];
-export type Purpose = Exclude<QueueName, "background">;
-
-interface Loan {
-  readonly purpose: Purpose;
-  /** It may be replaced while it opens. */
-  connection: Connection;
-  /** Null if the connection was open already. */
-  readonly opened: Promise<void> | null;
-  readonly since: number;
-  /** The calls that wait for its statement. Only the last to give up abandons it. */
-  callers: number;
-  running?: Promise<unknown>;
-}
-
-/** A part in the statement of another call. */
-interface Share {
-  readonly loan: Loan;
-  readonly outcome: Promise<Outcome<unknown>>;
-}
-
-interface Waiter extends PromiseWithResolvers<Loan | Share>, PoolCall {
-  readonly ctx: OperationContext;
-  readonly overdueAt: number;
-}
-
-interface Idle {
-  readonly connection: Connection;
-  readonly since: number;
-}
-
 export class Pool {
   readonly limit: ServerLimit;
   /** Called when the server refuses a connection while `isShort`. */
   onShortage: () => void = () => undefined;
   readonly #dialler: Dialler;
   readonly #clock: Clock;
-  readonly #size: number;
+  readonly #maxCalls: number;
+  readonly #total: () => number;
   /** Whether every load counts as a lasting one. */
   readonly #isEager: boolean;
   readonly #demand: Demand;
@@ -129,10 +98,21 @@ export class Pool {
   #isClosed = false;
   #keepsConnections = true;
 
-  constructor(dialler: Dialler, clock: Clock, size: number, isEager: boolean = false) {
+  /**
+   * @param size the most connections for calls
+   * @param total returns the most connections for all purposes, including those that are opening. At least 2.
+   */
+  constructor(
+    dialler: Dialler,
+    clock: Clock,
+    size: number,
+    isEager: boolean = false,
+    total: () => number = () => Infinity,
+  ) {
     this.#dialler = dialler;
     this.#clock = clock;
-    this.#size = size;
+    this.#maxCalls = size;
+    this.#total = total;
     this.#isEager = isEager;
     this.#demand = new Demand(clock);
     this.limit = new ServerLimit(clock, dialler.name);
@@ -192,6 +172,11 @@ export class Pool {
   /** Whether the server's limit leaves the pool without a connection for calls, or without another for leases. */
   get isShort(): boolean {
     return this.#dialler.isAtLimit === true && this.#all.size <= this.#reserved;
+  }
+
+  /** Whether the total is too low for a long poll besides the calls and a renewal. */
+  get isCapped(): boolean {
+    return this.#total() < this.#maxCalls + 2;
   }
 
   /** Whether one of the connections is to this server process. Behind a pooler, none is known to be. */
@@ -285,7 +270,7 @@ export class Pool {
     this.#waiting[queue].add(waiter);
     if (sharer?.isAlone === false) this.#sharers[queue]?.set(waiter, sharer);
     this.#waiters.add(waiter);
-    this.#busyError ??= poolBusy(this.#dialler.name, this.#size);
+    this.#busyError ??= poolBusy(this.#dialler.name, this.#total() > this.#maxCalls ? this.#maxCalls : null);
     ctx.lastFailure = this.limit.refusal ?? ctx.lastFailure ?? this.#busyError;
     const resumeTimeout =
       waitAsLongAsCaller(ctx, waiter) ??
@@ -364,6 +349,8 @@ export class Pool {
         ? this.#chooseForCall(isRefused || this.#isStalled, isOverdue)
         : this.#chooseReserved(purpose, isRefused, isOverdue);
     if (choice === undefined) return null;
+    if (choice === "new" && this.#all.size >= this.#total() && !(purpose === "lease" && isOverdue && this.#evict()))
+      return null;
     if (choice !== "new") this.#idle.splice(this.#idle.indexOf(choice), 1);
     const { connection, opened } =
       choice === "new" ? outsideTrace(() => this.#dialler.dial()) : { connection: choice.connection, opened: null };
@@ -376,6 +363,23 @@ export class Pool {
     this.#all.add(connection);
     this.#loans[purpose].add(loan);
     return loan;
+  }
+
+  /**
+   * Closes a connection that may be silent, so that an overdue renewal can open one within the total. A statement whose
+   * caller still waits is never interrupted.
+   * @returns false unless the pool has capacity at once
+   */
+  #evict(): boolean {
+    const hasIdle = this.#idle.length > 0;
+    if (hasIdle) this.#closeIdle((_, at) => at === 0);
+    else ([...this.#loans.lease].find(({ callers }) => callers === 0)?.connection ?? this.#openings.spare)?.destroy();
+    return hasIdle;
+  }
+
+  /** The most connections for calls. */
+  get #size(): number {
+    return Math.min(this.#maxCalls, this.#total() - this.#reserved);
   }
 
   /** The number of connections that have responded. */

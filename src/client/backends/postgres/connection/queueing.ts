@@ -77,8 +77,12 @@ export function waitWhileServed(ctx: OperationContext, clock: Clock, responses: 
   return () => timer.cancel();
 }
 
-/** The cause of a timeout in the queue. */
-export function poolBusy(server: string, size: number): QuorateError {
-  const message = `not sent, because earlier calls are still waiting for ${server}: make fewer calls, raise maxConnections (${size}), or check the server and the network`;
+/**
+ * The cause of a timeout in the queue.
+ * @param size null if the total is the lower limit
+ */
+export function poolBusy(server: string, size: number | null): QuorateError {
+  const option = size === null ? "maxTotalConnections" : `maxConnections (${size})`;
+  const message = `not sent, because earlier calls are still waiting for ${server}: make fewer calls, raise ${option}, or check the server and the network`;
   return new QuorateError("TOO_MANY_REQUESTS", GrpcStatus.unknown, message, { retryable: true });
 }

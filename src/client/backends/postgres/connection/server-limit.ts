@@ -34,7 +34,7 @@ export class ServerLimit {
   /** Call it when a new connection has not responded for `SPARE_WARN_MS`, although another one works. */
   onQueued(): void {
     const problem = `a new connection to ${this.#server} has not responded for ${SPARE_WARN_MS} ms, so calls and events may be delayed`;
-    const remedy = "if a pooler has no server connection for it, enlarge its pool";
+    const remedy = "if a pooler has no server connection for it, enlarge its pool, or set maxTotalConnections";
     logOf(this.#clock).warnOnce(`${problem}: ${remedy}`, "QUORATE_POSTGRES");
   }
 

@@ -8,6 +8,7 @@ import type { Database } from "../connection/database.ts";
 import { classify, isOverLimit } from "../connection/errors.ts";
 import type { Connection } from "../connection/pg.ts";
 import type { Dialler } from "../connection/target.ts";
+import { type Diallers, mayListen } from "../connection/total.ts";
 import { DELETED } from "../sql/v4/announcements.ts";
 import { applyHint } from "./hints.ts";
 
@@ -20,10 +21,7 @@ const MAX_FAILURES = 5;
 const SLOW_RECONNECT_MS = 10_000;
 const MAX_DECODED = 128;
 
-export interface NotificationSettings {
-  readonly dialler: Dialler;
-  /** Differs from `dialler` if the user has set `listenUrl`. */
-  readonly listenDialler: Dialler;
+export interface NotificationSettings extends Diallers {
   /** How often watches poll while there are no notifications. */
   readonly pollMs: number;
 }
@@ -46,6 +44,7 @@ export class Notifications {
   onChange: (written: readonly Announcement[] | null, isOwn: boolean) => void = () => undefined;
   readonly #dialler: Dialler;
   readonly #hasOwnUrl: boolean;
+  readonly #diallers: Diallers;
   readonly #database: Database;
   readonly #clock: Clock;
   readonly #pollMs: number;
@@ -59,7 +58,9 @@ export class Notifications {
   /** False while the schema has `NOTIFY` turned off. */
   isEnabled = true;
 
-  constructor(database: Database, { dialler, listenDialler, pollMs }: NotificationSettings, clock: Clock) {
+  constructor(database: Database, settings: NotificationSettings, clock: Clock) {
+    const { dialler, listenDialler, pollMs } = settings;
+    this.#diallers = settings;
     this.#dialler = listenDialler;
     this.#hasOwnUrl = listenDialler !== dialler;
     this.#database = database;
@@ -105,8 +106,7 @@ export class Notifications {
   }
 
   async #connect(): Promise<void> {
-    // A pooler in transaction mode would accept LISTEN, and deliver nothing.
-    if (!this.#hasOwnUrl && this.#dialler.isDirect === false) return this.close();
+    if (!mayListen(this.#diallers)) return this.close();
     this.#state = "connecting";
     const attempt = ++this.#attempt;
     const { pool, schema } = this.#database;

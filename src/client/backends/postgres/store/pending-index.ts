@@ -18,11 +18,11 @@ const TIMEOUT_MS = 30_000;
 export class PendingIndex {
   readonly #store: MaintainedStore;
   readonly #schema: Schema;
-  readonly #dialler: Dialler;
+  readonly #dialler: Dialler | null;
   readonly #started = Promise.withResolvers<void>();
 
-  /** @param dialler opens the build's own connection */
-  constructor(store: MaintainedStore, schema: Schema, dialler: Dialler) {
+  /** @param dialler opens the build's own connection. Null if the client may not open one. */
+  constructor(store: MaintainedStore, schema: Schema, dialler: Dialler | null) {
     this.#store = store;
     this.#schema = schema;
     this.#dialler = dialler;
@@ -86,6 +86,10 @@ export class PendingIndex {
   /** Returns false if another client was first. */
   async #build(isValid: boolean, ctx: OperationContext): Promise<boolean> {
     const schema = this.#schema;
+    if (this.#dialler === null) {
+      if (!isValid) this.#warn(pendingIndex(schema, "a client with maxTotalConnections does not build it"));
+      return true;
+    }
     const { connection, opened } = this.#dialler.dial();
     const build = async (): Promise<boolean> => {
       await opened;

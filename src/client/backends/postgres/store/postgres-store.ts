@@ -49,7 +49,7 @@ import { type EndSignal, hasCode, type OperationContext } from "../../../context
 import { clientClosed } from "../../../session/errors.ts";
 import { Lifetime } from "../../../session/lifetime.ts";
 import { Database, type Response, type Statement } from "../connection/database.ts";
-import type { Dialler } from "../connection/target.ts";
+import { type Diallers, poolTotal } from "../connection/total.ts";
 import type { Schema } from "../sql/schema.ts";
 import { KEY_WEIGHT, STEP_WEIGHT } from "../sql/v3/deletions.ts";
 import { Activity } from "./activity.ts";
@@ -82,10 +82,7 @@ const LEASE_STATE: Statement = { name: "lease_state", isWrite: false };
 
 const WATCH_CALL: Spec<WatchCall> = { ...is.SIGNAL, background: is.boolean };
 
-export interface PostgresStoreSettings {
-  readonly dialler: Dialler;
-  /** Opens the connection that listens for notifications. */
-  readonly listenDialler: Dialler;
+export interface PostgresStoreSettings extends Diallers {
   readonly schema: Schema;
   readonly timeoutMs: number;
   readonly maxConnections: number;
@@ -139,6 +136,7 @@ export class PostgresStore implements ObservedStore {
       progress,
       maxConnections,
       eagerConnections,
+      total: () => poolTotal(settings),
       onRetry,
     });
     this.#notifications = new Notifications(this.database, settings, clock);
