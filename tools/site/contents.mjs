@@ -101,6 +101,7 @@ export const CONTENTS = [
       "docs/backends/postgres-orms.md",
       "docs/backends/postgres-views.md",
       "docs/backends/postgres-operations.md",
+      "docs/backends/postgres-hosted.md",
       "docs/backends/redis.md",
       "docs/backends/zookeeper.md",
       "docs/backends/consul.md",
