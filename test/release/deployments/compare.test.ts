@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { compare } from "./compare.ts";
 import { TREE, versionOf } from "./version.ts";
 
-const GOOD = { failure: null, elections: 1, roundTrips: 100 };
+const GOOD = { failure: null, elections: 1, roundTrips: 100, degradedLockMs: 20 };
 const FAILED = { failure: "no space" };
 
 /** Each version has a list of outcomes, of which the last one repeats. */
@@ -21,10 +21,11 @@ test("a difference that repeats is reported", async () => {
   assert.deepEqual(await findings([GOOD], [FAILED]), ["no space"]);
   assert.deepEqual(await findings([GOOD], [{ ...GOOD, elections: 4 }]), ["elections rose from 1 to 4"]);
   assert.deepEqual(await findings([GOOD], [{ ...GOOD, roundTrips: 200 }]), ["roundTrips rose from 100 to 200"]);
+  assert.deepEqual(await findings([GOOD], [{ ...GOOD, degradedLockMs: 900 }]), ["degradedLockMs rose from 20 to 900"]);
 });
 
 test("a small difference is not reported", async () => {
-  assert.deepEqual(await findings([GOOD], [{ ...GOOD, elections: 3, roundTrips: 160 }]), []);
+  assert.deepEqual(await findings([GOOD], [{ ...GOOD, elections: 3, roundTrips: 160, degradedLockMs: 500 }]), []);
 });
 
 test("a difference that disappears or changes in a repetition is not reported", async () => {

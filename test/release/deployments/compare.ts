@@ -18,7 +18,9 @@ export async function compare(kind: Kind, seed: number, older: Version, newer: V
   const random = seeded(seed);
   const drawn = kind.draw(random);
   const recommended = Object.keys((await load(older, "shared/arguments/defaults")).DEFAULTS).at(-1);
-  const deployment = { defaults: random.pick([undefined, recommended, recommended]), ...drawn };
+  const defaults = random.pick([undefined, recommended, recommended]);
+  // The fault is drawn last, so that a new one leaves the rest of each seed's deployment as it is.
+  const deployment = { defaults, ...drawn, ...kind.drawFault?.(random, drawn) };
   const run = (version: Version, round: number): Promise<Outcome> =>
     kind.run(version, deployment, round).catch((error) => ({ failure: String(error.stack) }));
 

@@ -6,6 +6,8 @@ export interface Outcome {
   readonly failure: string | null;
   readonly elections?: number;
   readonly roundTrips?: number;
+  /** The median time of a lock, some time after the leader's links have degraded. */
+  readonly degradedLockMs?: number;
 }
 
 export interface Regression {
@@ -15,13 +17,13 @@ export interface Regression {
 
 /** A count is markedly higher if it exceeds the older version's by this factor and its margin. */
 const FACTOR = 1.5;
-const MARGINS = { elections: 2, roundTrips: 10 };
+const MARGINS = { elections: 2, roundTrips: 10, degradedLockMs: 500 };
 const REAL_TIME_LIMIT_MS = 240_000;
 
 /** @param older an outcome without a failure */
 export function regressions(older: Outcome, newer: Outcome): Regression[] {
   if (newer.failure !== null) return [{ measure: "failure", text: newer.failure }];
-  return (["elections", "roundTrips"] as const)
+  return (Object.keys(MARGINS) as (keyof typeof MARGINS)[])
     .filter((measure) => (newer[measure] ?? 0) > FACTOR * (older[measure] ?? 0) + MARGINS[measure])
     .map((measure) => ({ measure, text: `${measure} rose from ${older[measure]} to ${newer[measure]}` }));
 }

@@ -1,10 +1,11 @@
-/** A real `quorate serve` behind nginx or HAProxy, in real time. The store may be slow when the workloads start. */
+/** A real `quorate serve` behind nginx or HAProxy, in real time. The store may be slow when the workloads start, and die after them. */
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { eventually } from "../../support/eventually.ts";
 import { freePort, freeUrl } from "../../support/ports.ts";
 import type { Seeded } from "../../support/seeded.ts";
 import { ServerProcess } from "../../support/server-process.ts";
+import { type drawDeadMember, OUTAGE_TIMEOUT_MS, submitToDeadMember } from "./dead-member.ts";
 import { drawServer, MIB } from "./flags.ts";
 import { type Outcome, unlessHung } from "./outcome.ts";
 import { startProxy } from "./proxies.ts";
@@ -26,7 +27,7 @@ export function drawProxied(random: Seeded) {
   };
 }
 
-type Deployment = ReturnType<typeof drawProxied> & { readonly defaults?: string };
+type Deployment = ReturnType<typeof drawProxied> & ReturnType<typeof drawDeadMember> & { readonly defaults?: string };
 
 export async function runProxied(version: Version, deployment: Deployment): Promise<Outcome> {
   const { flags, memoryMib, slowMs, sessionTtlMs, defaults, application } = deployment;
@@ -48,8 +49,19 @@ export async function runProxied(version: Version, deployment: Deployment): Prom
 
   const store = cleanUp.use(await openSlowStore(url));
   cleanUp.adopt(startProxy(deployment, port, store.port), (server) => server.remove());
-  const q = await connect(`127.0.0.1:${port}`, { defaults, sessionTtlMs, connectTimeoutMs: START_MS });
-  cleanUp.defer(() => q.close({ timeoutMs: 1_000 }).catch(() => undefined));
+  const connectWith = async (options: object) => {
+    const client = await connect(`127.0.0.1:${port}`, {
+      defaults,
+      sessionTtlMs,
+      connectTimeoutMs: START_MS,
+      ...options,
+    });
+    cleanUp.defer(() => client.close({ timeoutMs: 1_000 }).catch(() => undefined));
+    return client;
+  };
+  const q = await connectWith({});
   store.slowDown(slowMs);
-  return { failure: await unlessHung(runApplication({ q, put }, application)) };
+  const failure = await unlessHung(runApplication({ q, put }, application));
+  if (failure !== null || !deployment.memberDies) return { failure };
+  return { failure: await submitToDeadMember(await connectWith({ outageTimeoutMs: OUTAGE_TIMEOUT_MS }), store.close) };
 }

@@ -8,6 +8,8 @@ export interface ProxySettings {
   /** The prefix of the paths that are routed. The proxy gives its default response to the others. */
   readonly route: string;
   readonly proxyTimeoutS: number;
+  /** How often HAProxy repeats a refused connection, a second apart, before it responds with 503. */
+  readonly retries: number;
 }
 
 const CONFIGS = {
@@ -26,11 +28,12 @@ const CONFIGS = {
       }
     }
   `,
-  haproxy: ({ route, proxyTimeoutS }: ProxySettings, port: number, upstream: number) => `
+  haproxy: ({ route, proxyTimeoutS, retries }: ProxySettings, port: number, upstream: number) => `
     global
       maxconn 100
     defaults
       mode http
+      retries ${retries}
       timeout connect 5s
       timeout client ${proxyTimeoutS}s
       timeout server ${proxyTimeoutS}s

@@ -2,8 +2,10 @@
  * Clusters in virtual time, with drawn flags, memory limits, links and disks. Each version parses the flags and runs in
  * its own simulator.
  */
+import assert from "node:assert/strict";
 import { crc32 } from "node:zlib";
 import type { Seeded } from "../../support/seeded.ts";
+import { type drawDegradedLeader, timeLocks } from "./degraded-leader.ts";
 import { drawServer, MIB } from "./flags.ts";
 import { type Outcome, RoundTrips } from "./outcome.ts";
 import { load, type Version } from "./version.ts";
@@ -46,11 +48,12 @@ export function drawSimulated(random: Seeded) {
   };
 }
 
-type Deployment = ReturnType<typeof drawSimulated> & { readonly defaults?: string };
+type Deployment = ReturnType<typeof drawSimulated> &
+  ReturnType<typeof drawDegradedLeader> & { readonly defaults?: string };
 
 /** @param seed chooses the timing of messages, disks and elections */
 export async function runSimulated(version: Version, deployment: Deployment, seed: number): Promise<Outcome> {
-  const { members, delayMs, memoryMib, defaults, application } = deployment;
+  const { members, delayMs, memoryMib, defaults, application, degradation } = deployment;
   const code = await load(version, ...MODULES);
   const timeline = new code.Timeline(code.settle);
   const seeds = new code.SeededRandom(seed);
@@ -63,7 +66,7 @@ export async function runSimulated(version: Version, deployment: Deployment, see
 
   /** Undefined until the run ends. */
   let failure: string | null | undefined;
-  const replicas = [];
+  const replicas = new Map();
   for (const name of members) {
     const options = await memberOptions(code, deployment, name);
     const machine = machineOf(name);
@@ -76,7 +79,7 @@ export async function runSimulated(version: Version, deployment: Deployment, see
       tuning: code.fitTuning({ segmentBytes: MIB }, memory, options.maxRequestBytes),
     };
     const serve = async ({ replica, failed }) => {
-      replicas.push(replica);
+      replicas.set(name, replica);
       replica.startProbes();
       throw await failed;
     };
@@ -97,23 +100,46 @@ export async function runSimulated(version: Version, deployment: Deployment, see
       return arrivalOf(bytes);
     };
   }
-  const leaderChanges = () => Math.max(0, ...replicas.map(({ counters }) => counters.leaderChanges));
+  const leaderChanges = () => Math.max(0, ...replicas.values().map(({ counters }) => counters.leaderChanges));
   const changesBefore = leaderChanges();
-  const machine = machineOf(CLIENT);
-  machine.jump(timeline.now);
-  const keepalive = { timeMs: 10_000, timeoutMs: 5_000 };
-  const client = { machine, hosts: members, limits: {}, keepalive, sessionTtlMs: 10_000, logger: SILENT, defaults };
-  const { quorate: q } = new code.ClientProcess(client).start();
-  void runApplication({ q, put: code.put }, application).then((result) => (failure ??= result));
+  const connect = (name: string, hosts: readonly string[]) => {
+    const machine = machineOf(name);
+    machine.jump(timeline.now);
+    const keepalive = { timeMs: 10_000, timeoutMs: 5_000 };
+    const client = { machine, hosts, limits: {}, keepalive, sessionTtlMs: 10_000, logger: SILENT, defaults };
+    return new code.ClientProcess(client).start().quorate;
+  };
+  /** Restores the links between the members, slows the leader's, and returns a client of the other members. */
+  const degradeLeader = (bytesPerMs: number) => {
+    const leader = members.find((name) => replicas.get(name)?.status().engine.role === "leader");
+    assert.ok(leader !== undefined, "no member leads after the workloads");
+    for (const from of members)
+      for (const to of members) network.link(from, to).bytesPerMs = from === leader ? bytesPerMs : Infinity;
+    const followers = members.filter((name) => name !== leader);
+    return connect("second-client", followers);
+  };
+  const measures: { roundTrips?: number; degradedLockMs?: number } = {};
+  const run = async (): Promise<string | null> => {
+    const result = await runApplication({ q: connect(CLIENT, members), put: code.put }, application);
+    measures.roundTrips = roundTrips.count;
+    if (result === null && degradation !== null)
+      measures.degradedLockMs = await timeLocks(degradeLeader(degradation.bytesPerMs), degradation);
+    return result;
+  };
+  void run().then(
+    (result) => (failure ??= result),
+    (error: Error) => (failure ??= error.message),
+  );
   const isFull = ({ keyspace }) => keyspace.heapBytes > memory.heap - ABORT_MARGIN_BYTES;
-  await timeline.run(LIMIT_MS, () => failure !== undefined || replicas.some(isFull));
-  if (replicas.some(isFull)) failure = "a member ran out of memory";
+  await timeline.run(LIMIT_MS, () => failure !== undefined || replicas.values().some(isFull));
+  if (replicas.values().some(isFull)) failure = "a member ran out of memory";
   if (failure === undefined) failure = `the workloads did not end within ${LIMIT_MS} virtual ms`;
-  return { failure, elections: leaderChanges() - changesBefore, roundTrips: roundTrips.count };
+  return { failure, elections: leaderChanges() - changesBefore, ...measures };
 }
 
 /** Returns what `quorate serve` passes to its member. */
-async function memberOptions(code, { members, flags, preferredLeader }: Deployment, name: string) {
+async function memberOptions(code, { members, flags, preferredLeader, equalPriorities }: Deployment, name: string) {
+  const hasPriority = preferredLeader !== null && members.indexOf(name) <= equalPriorities;
   const line = code.parseCommandLine([
     `--name=${name}`,
     "--listen-client-urls=http://0.0.0.0:2379",
@@ -121,7 +147,7 @@ async function memberOptions(code, { members, flags, preferredLeader }: Deployme
     "--listen-peer-urls=http://0.0.0.0:2380",
     `--initial-advertise-peer-urls=http://${name}:2380`,
     `--initial-cluster=${members.map((member) => `${member}=http://${member}:2380`).join()}`,
-    ...(name === preferredLeader ? ["--priority=100"] : []),
+    ...(hasPriority ? ["--priority=100"] : []),
     ...flags,
   ]);
   const { config, problems } = await code.configure(line, {});

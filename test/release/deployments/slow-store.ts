@@ -1,7 +1,7 @@
 /** An HTTP/2 relay that makes a member look overloaded: new calls to etcd's API wait, while health checks respond. */
 import { once } from "node:events";
 import { connect, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
-import type { AddressInfo } from "node:net";
+import type { AddressInfo, Socket } from "node:net";
 import { PassThrough } from "node:stream";
 import { setTimeout as sleep } from "node:timers/promises";
 
@@ -31,15 +31,21 @@ export async function openSlowStore(memberUrl: string) {
 
   const server = createServer({ maxSessionMemory: 100 });
   server.on("stream", (stream, headers) => void relay(stream, headers).catch(() => stream.destroy()));
+  const sockets: Socket[] = [];
+  server.on("connection", (socket) => sockets.push(socket));
+  const close = (): void => {
+    member.destroy();
+    server.close();
+    for (const socket of sockets) socket.destroy();
+  };
   await once(server.listen(0, "127.0.0.1"), "listening");
   return {
     port: (server.address() as AddressInfo).port,
     slowDown(ms: number): void {
       slowPeriod = sleep(ms, undefined, { ref: false });
     },
-    [Symbol.dispose](): void {
-      member.destroy();
-      server.close();
-    },
+    /** Drops every connection and refuses new ones, as a killed member does. */
+    close,
+    [Symbol.dispose]: close,
   };
 }
