@@ -7,6 +7,7 @@ import { etcdErrors } from "../../shared/wire/etcd-errors.ts";
 import type { Replica } from "../replica/interface.ts";
 import type { KeyspaceHash } from "../state-machine/keyspace.ts";
 import type { Call } from "./grpc-listener.ts";
+import { installed } from "./service-context.ts";
 
 /**
  * The hash that etcd reports for an empty store. It replaces 0, the CRC of no records, which protobuf and JSON
@@ -21,13 +22,13 @@ interface PendingHash {
 }
 
 export class Hashing {
-  readonly #replica: Pick<Replica, "keyspace">;
+  readonly #replica: Pick<Replica, "keyspace" | "afterInstall">;
   readonly #clock: Pick<Clock, "soon">;
   /** The computations that have not started yet, by revision. */
   readonly #pending = new Map<number, PendingHash>();
   #last: Promise<unknown> = Promise.resolve();
 
-  constructor(replica: Pick<Replica, "keyspace">, clock: Pick<Clock, "soon">) {
+  constructor(replica: Pick<Replica, "keyspace" | "afterInstall">, clock: Pick<Clock, "soon">) {
     this.#replica = replica;
     this.#clock = clock;
   }
@@ -51,6 +52,7 @@ export class Hashing {
   }
 
   async #compute(revision: number, calls: readonly Call[]): Promise<KeyspaceHash> {
+    while (!this.#replica.keyspace.hasData) await installed(this.#replica);
     const image = this.#replica.keyspace.freeze();
     try {
       const slices = image.hash(revision);

@@ -116,7 +116,8 @@ const ONE_KEY: RangeRequest = {
 
 function serializableRead({ replica }: HealthContext): FailureReason {
   try {
-    replica.keyspace.range(ONE_KEY);
+    // Loading a snapshot can take longer than a liveness probe allows, and a restart would only load it again.
+    if (replica.keyspace.hasData) replica.keyspace.range(ONE_KEY);
     return null;
   } catch (error) {
     return isError(error) ? error.message : String(error);

@@ -1,7 +1,7 @@
 /** The dependencies and limits that all services share. */
 import type { Clock, Random } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
-import type { ProposeOptions, Replica } from "../replica/interface.ts";
+import type { CallOptions, ProposeOptions, Replica } from "../replica/interface.ts";
 import type { CommandResult } from "../state-machine/keyspace.ts";
 import type { Access } from "./access/access.ts";
 import type { Audit } from "./access/audit.ts";
@@ -60,3 +60,16 @@ export function linearize(replica: Replica): Promise<void> {
     });
   });
 }
+
+/**
+ * Resolves when the snapshot that this member is loading has replaced its keyspace. Call it in a loop while
+ * `keyspace.hasData` is false, and read without another `await`, because a further installation may follow.
+ */
+export function installed(replica: Pick<Replica, "afterInstall">, options?: CallOptions): Promise<void> {
+  return new Promise((resolve, reject) => {
+    replica.afterInstall((error) => (error === null ? resolve() : reject(error)), options);
+  });
+}
+
+/** For calls that wait without a time limit, such as lock requests. */
+export const NO_TIMEOUT: CallOptions = { timeoutMs: Number.POSITIVE_INFINITY };

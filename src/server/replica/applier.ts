@@ -2,6 +2,9 @@
  * Applies committed entries to the keyspace in order, in short slices that do not block the event loop. Also replaces
  * the keyspace when a snapshot from the leader is installed. The applier is the only source of the keyspace's applied
  * index.
+ *
+ * The old keyspace's data is discarded before the snapshot is loaded, because each of the two may fill the heap. The
+ * snapshot is on disk by then, so a member that fails in between starts from it.
  */
 
 import type { Clock } from "../../environment.ts";
@@ -71,7 +74,8 @@ export class Applier {
   #now = 0;
   readonly #sliceBytes: number;
   readonly #heapCeiling: number;
-  #installing = false;
+  /** The index of the newest snapshot whose installation was requested. */
+  #requestedIndex = 0;
   /** A loaded snapshot that is newer than the requested one. It is held back until the engine has reached its index. */
   #newerSnapshot: LoadedSnapshot | null = null;
   /** The highest index received from the engine, as a committed entry or a snapshot. */
@@ -135,12 +139,17 @@ export class Applier {
     return { index: this.#index, epoch: this.#epoch, membership: this.#membership };
   }
 
+  /** True from the request to install a snapshot until it has replaced the state. */
+  get isInstalling(): boolean {
+    return this.#requestedIndex > this.#index;
+  }
+
   /**
    * The size of the queued committed entries, as measured by `entryWeight`. 0 while a snapshot is being installed,
    * because no entry can be applied then.
    */
   get backlogBytes(): number {
-    return this.#installing ? 0 : this.#queuedBytes;
+    return this.isInstalling ? 0 : this.#queuedBytes;
   }
 
   committed(entries: readonly Entry[]): void {
@@ -157,14 +166,20 @@ export class Applier {
    */
   install(meta: SnapshotMeta): void {
     this.#highestQueuedIndex = Math.max(this.#highestQueuedIndex, meta.index);
+    this.#requestedIndex = meta.index;
     this.#work.push({ type: "install", meta });
   }
 
-  /** Applies one slice. Returns true if more work is ready. */
-  run(): boolean {
+  /**
+   * Applies one slice. Returns true if more work is ready.
+   * @param isFrozen true while the member writes its own snapshot. That keeps the old data in memory, so an installation
+   * waits for it.
+   */
+  run(isFrozen = false): boolean {
+    const indexBefore = this.#index;
     if (this.#newerSnapshot !== null && this.#newerSnapshot.meta.index <= this.#highestQueuedIndex)
       this.#switchToSnapshot(this.#newerSnapshot);
-    if (this.#installing || this.#next === this.#work.length) return false;
+    if (!this.#keyspace.hasData || this.#next === this.#work.length) return false;
     const startedAt = this.#clock.now();
     this.#indexAtBoundary = this.index;
     this.#keyspace.sweepAbove(this.#heapCeiling);
@@ -174,6 +189,9 @@ export class Applier {
       const work = this.#work[this.#next];
       if (work === undefined) break;
       if (work.type === "install") {
+        // Watchers and reads must first get what this slice has applied.
+        if (this.#index !== indexBefore) break;
+        if (isFrozen) return false;
         this.#next++;
         this.#install(work.meta);
         break;
@@ -196,7 +214,7 @@ export class Applier {
       this.#work = this.#work.slice(this.#next);
       this.#next = 0;
     }
-    return !this.#installing && this.#next < this.#work.length;
+    return this.#keyspace.hasData && this.#next < this.#work.length;
   }
 
   /** Drops up to `records` records of compacted history. Returns true if more remain. */
@@ -296,7 +314,7 @@ export class Applier {
 
   #install(meta: SnapshotMeta): void {
     if (meta.index <= this.#index) return;
-    this.#installing = true;
+    this.#keyspace.discardData();
     this.#counters.installingSnapshot = true;
     loadSnapshot(this.#storage, meta.index).then(
       (loaded) => {
@@ -312,7 +330,6 @@ export class Applier {
 
   #switchToSnapshot({ meta, keyspace }: LoadedSnapshot): void {
     this.#newerSnapshot = null;
-    this.#installing = false;
     this.#counters.installingSnapshot = false;
     keyspace.counts = this.#keyspace.counts;
     this.#keyspace = keyspace;

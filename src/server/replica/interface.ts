@@ -66,7 +66,7 @@ export interface Replica {
   readonly clusterId: ClusterId;
   /**
    * The applied state. Installing a snapshot from the leader replaces the object, so do not keep a reference across
-   * event-loop iterations.
+   * event-loop iterations. While the snapshot is loaded, its `hasData` is false: see `afterInstall`.
    */
   readonly keyspace: Keyspace;
   /**
@@ -90,6 +90,12 @@ export interface Replica {
    * an error, such as a timeout.
    */
   linearize(done: (error: QuorateError | null) => void, options?: CallOptions): void;
+  /**
+   * Calls `done` with null when the snapshot that is being loaded has replaced the keyspace, or with an error, such as a
+   * timeout. Needs no quorum. Call it only while `keyspace.hasData` is false. A read that follows `linearize` in the same
+   * event-loop iteration does not need it.
+   */
+  afterInstall(done: (error: QuorateError | null) => void, options?: CallOptions): void;
   /** Renews a lease on the leader. Resolves to the TTL in seconds, or 0 if the lease is unknown or expired. */
   renewLease(id: LeaseId): Promise<number>;
   /**

@@ -18,7 +18,7 @@ interface Waiter {
 }
 
 interface ReadIndexRequest {
-  readonly waiters: readonly Waiter[];
+  readonly waiters: Waiter[];
   readonly sentAt: number;
   /** True once the waiters have been requeued for another request. */
   isRetried: boolean;
@@ -34,7 +34,7 @@ export class Reads {
   #queued: Waiter[] = [];
   readonly #inFlight = new PendingMap<ReadIndexRequest>();
   /** Reads whose read index is not applied yet, sorted by index. */
-  #indexed: { index: number; waiters: readonly Waiter[] }[] = [];
+  #indexed: { index: number; waiters: Waiter[] }[] = [];
   #notBefore = 0;
 
   get waiting(): boolean {
@@ -43,6 +43,12 @@ export class Reads {
 
   add(done: (error: QuorateError | null) => void, deadline: number): void {
     this.#queued.push({ done, deadline, isServed: false });
+  }
+
+  /** Adds a read that needs no read index, and completes at the next call of `applied`. */
+  addLocal(done: (error: QuorateError | null) => void, deadline: number): void {
+    if (this.#indexed[0]?.index !== 0) this.#indexed.unshift({ index: 0, waiters: [] });
+    this.#indexed[0]?.waiters.push({ done, deadline, isServed: true });
   }
 
   /** Returns true if a read index request should be sent. The caller then registers its ID with `startRequest`. */
@@ -130,7 +136,7 @@ export class Reads {
   }
 }
 
-function unserved({ waiters }: ReadIndexRequest): readonly Waiter[] {
+function unserved({ waiters }: ReadIndexRequest): Waiter[] {
   return waiters.some(({ isServed }) => isServed) ? waiters.filter(({ isServed }) => !isServed) : waiters;
 }
 

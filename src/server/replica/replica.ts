@@ -364,6 +364,11 @@ export class GroupReplica implements Replica {
     this.#scheduler.wake();
   }
 
+  afterInstall(done: (error: QuorateError | null) => void, options: CallOptions = {}): void {
+    if (this.#stopped) return this.#clock.soon(() => done(etcdErrors.serverStopped()));
+    this.#reads.addLocal(done, this.#deadline(options));
+  }
+
   renewLease(id: LeaseId): Promise<number> {
     return this.#refusal === null ? this.#leaderCalls.renewLease(id) : Promise.reject(this.#refusal);
   }
@@ -498,7 +503,8 @@ export class GroupReplica implements Replica {
     const lastCommitted = effects.committed.at(-1);
     if (lastCommitted !== undefined)
       this.#options.events.committed?.(lastCommitted.index, this.#engine.status.durableIndex);
-    for (const { id, index } of effects.reads) this.#reads.indexed(id, index, this.#applier.index);
+    const readable = this.#applier.isInstalling ? -1 : this.#applier.index;
+    for (const { id, index } of effects.reads) this.#reads.indexed(id, index, readable);
     for (const { to, index } of effects.sendSnapshot) this.#snapshots.send(to, index);
     this.#idle.effects(effects);
     if (effects.statusChanged) this.#statusChanged();
@@ -518,7 +524,7 @@ export class GroupReplica implements Replica {
    */
   #apply(): boolean {
     const before = this.#applier.index;
-    if (this.#snapshots.limitRetainedHistory() && this.#applier.run()) this.#scheduler.wake();
+    if (this.#snapshots.limitRetainedHistory() && this.#applier.run(this.#snapshots.isTaking)) this.#scheduler.wake();
     this.#outbox.written(this.#backpressure.lastAcknowledgeableWrite(this.#leaderTracker.hasLeader));
     const { index } = this.#applier;
     if (index !== before) {
@@ -529,7 +535,7 @@ export class GroupReplica implements Replica {
       this.#snapshots.applied(index);
     }
     if (this.#applier.isWithinEntry) this.watches.publish();
-    if (this.watches.catchUp(CATCH_UP_CHANGES)) this.#scheduler.wake();
+    if (this.keyspace.hasData && this.watches.catchUp(CATCH_UP_CHANGES)) this.#scheduler.wake();
     if (this.#applier.sweep(SWEEP_RECORDS)) this.#scheduler.wake();
     return index !== before;
   }

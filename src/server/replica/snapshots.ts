@@ -107,6 +107,11 @@ export class Snapshots {
     });
   }
 
+  /** True while the member's own snapshot is being written. */
+  get isTaking(): boolean {
+    return this.#taker.busy;
+  }
+
   chunk(from: MemberId, payload: Uint8Array): void {
     const chunk = decodeChunk(payload);
     if (chunk !== null) this.#receiver.chunk(from, chunk, this.#ports.applied().meta.index);
@@ -204,6 +209,7 @@ export class Snapshots {
   #takeIfDue(): void {
     const { meta, freeze } = this.#ports.applied();
     if (this.#taker.busy || meta.index === 0 || this.#ports.isWithinEntry()) return;
+    if (!this.#ports.keyspace().hasData) return;
     const isDue = !this.#receiver.busy && (this.#isSnapshotRequested || this.#taker.due);
     // A defragmentation does not wait for an incoming snapshot, whose sender may be gone.
     if (!isDue && !this.defragmenter.needsSnapshot) return;

@@ -36,6 +36,7 @@ import { Auth, type AuthRegistry } from "./auth/auth.ts";
 import { authorize } from "./auth/authorize.ts";
 import { type Command, decodeCommand, principalOf } from "./command.ts";
 import { type DeletionSize, deletionSize } from "./deletion-size.ts";
+import { DiscardedLeases, DiscardedMvcc, discardedError } from "./discarded.ts";
 import { LEASED_KEY_BYTES } from "./heap-size.ts";
 import { LEASE_BYTES, type LeaseRegistry, Leases } from "./leases.ts";
 import { type LoadedState, SnapshotReader } from "./loader.ts";
@@ -78,12 +79,13 @@ export interface KeyspaceOptions {
 const DEFAULT_MAX_PINNED_BYTES = 1 << 30;
 
 export class Keyspace implements HistorySource {
-  readonly #mvcc: Mvcc;
-  readonly #leases: Leases;
+  #mvcc: Mvcc;
+  #leases: Leases;
   readonly #alarms: Alarms;
   readonly #members: Members;
   readonly #auth: Auth;
-  readonly #state: State;
+  #state: State;
+  #hasData = true;
 
   /** @param loaded state read from a snapshot; if omitted, the keyspace starts empty at revision 1 */
   constructor(options: KeyspaceOptions = {}, loaded?: LoadedState) {
@@ -102,6 +104,11 @@ export class Keyspace implements HistorySource {
 
   set counts(counts: OperationCounts) {
     this.#state.counts = counts;
+  }
+
+  /** False after `discardData`. */
+  get hasData(): boolean {
+    return this.#hasData;
   }
 
   /** The newest revision; 1 in an empty store. */
@@ -284,6 +291,7 @@ export class Keyspace implements HistorySource {
 
   /** @throws QuorateError if the revision is compacted or in the future */
   range(request: RangeRequest): RangeResult {
+    this.#requireData();
     this.counts.ranges++;
     return executeRange(this.#mvcc, request);
   }
@@ -293,6 +301,7 @@ export class Keyspace implements HistorySource {
    * @throws QuorateError if a range is invalid or the response would be too large
    */
   readTxn(request: TxnRequest): TxnResult {
+    this.#requireData();
     return executeReadOnly(this.#state, request);
   }
 
@@ -303,11 +312,13 @@ export class Keyspace implements HistorySource {
    * been compacted in the meantime
    */
   pages(request: RangeRequest, maxBytes: number): Generator<RangeResult, void, undefined> {
+    this.#requireData();
     this.counts.ranges++;
     return rangePages(this.#mvcc, request, maxBytes);
   }
 
   forEachChange(from: number, visit: (record: KeyRecord) => boolean): void {
+    this.#requireData();
     this.#mvcc.forEachChange(from, visit);
   }
 
@@ -315,7 +326,23 @@ export class Keyspace implements HistorySource {
     return this.#mvcc.previous(record);
   }
 
+  #requireData(): void {
+    if (!this.#hasData) throw discardedError();
+  }
+
   // Housekeeping
+
+  /**
+   * Frees the keys, history and leases for good, even if references to this keyspace remain. Reading them then throws
+   * UNAVAILABLE. Revisions, members, alarms and users stay readable. Images and page generators that already exist
+   * continue to work, and keep the records in memory until they end.
+   */
+  discardData(): void {
+    this.#hasData = false;
+    this.#mvcc = new DiscardedMvcc(this.#mvcc, this.#leases);
+    this.#leases = new DiscardedLeases();
+    this.#state = { mvcc: this.#mvcc, leases: this.#leases, counts: this.counts };
+  }
 
   deletionSize(command: Command): DeletionSize {
     return deletionSize(this.#mvcc, command);
@@ -364,6 +391,7 @@ export class Keyspace implements HistorySource {
    * caller must read it to the end or `release` it.
    */
   freeze(): KeyspaceImage {
+    this.#requireData();
     return new FrozenKeyspace({
       mvcc: this.#mvcc,
       leases: this.#leases.list(),

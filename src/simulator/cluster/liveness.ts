@@ -267,7 +267,7 @@ export class Liveness {
       if (!this.#world.isInCluster(member) || member.state === "refusing") continue;
       if (!member.serving || member.replica === null) return false;
       const { applied, untrusted } = member.replica.status().engine;
-      if (applied !== reference.index || untrusted) return false;
+      if (applied !== reference.index || untrusted || !member.replica.keyspace.hasData) return false;
       if (fingerprintOf(member.replica.keyspace) !== reference.fingerprint(reference.index)) return false;
     }
     return true;

@@ -17,7 +17,7 @@ import type { KeyValue } from "../../../shared/wire/kv.ts";
 import type { Call, Method, StreamCall } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, errorFor, unaryMethod } from "../messages.ts";
 import type { QuotaGuard } from "../quota.ts";
-import { linearize, type ServiceContext } from "../service-context.ts";
+import { linearize, NO_TIMEOUT, type ServiceContext } from "../service-context.ts";
 import { WaitQueue } from "./wait-queue.ts";
 
 export function electionMethods(context: ServiceContext, space: QuotaGuard): Method[] {
@@ -44,6 +44,8 @@ export function electionMethods(context: ServiceContext, space: QuotaGuard): Met
     let lastSentRevision = 0;
     const sendIfChanged = (): void => {
       if (call.cancelled || !call.writable) return;
+      if (!replica.keyspace.hasData)
+        return replica.afterInstall((error) => (error === null ? sendIfChanged() : call.end(error)), NO_TIMEOUT);
       try {
         const { first } = queue;
         if (first === null || first.modRevision === lastSentRevision) return;

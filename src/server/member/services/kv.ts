@@ -24,7 +24,7 @@ import {
   checkTxnRequest,
 } from "../../../shared/wire/validate-request.ts";
 import { CommandKind, encodeCommand, rawCommand } from "../../state-machine/command.ts";
-import { type CommandResult, isReadOnly } from "../../state-machine/keyspace.ts";
+import { type CommandResult, isReadOnly, type Keyspace } from "../../state-machine/keyspace.ts";
 import { hasPuts } from "../../state-machine/txn.ts";
 import type { Caller } from "../access/access.ts";
 import type { Call, Method, Respond } from "../grpc-listener.ts";
@@ -72,7 +72,21 @@ export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] 
     replica.linearize((error) => (error === null ? run() : refuse(respond, error)));
   };
 
-  const timedRange = (keyspace: typeof replica.keyspace, request: RangeRequest): RangeResult => {
+  /** Runs `run` when this member has loaded the leader's snapshot. */
+  const afterInstall = (respond: Respond, run: () => void): void =>
+    replica.afterInstall((error) => (error === null ? run() : refuse(respond, error)));
+
+  /** Like `respondWhenScheduled`, for a response that reads the keyspace when it leaves the fair queue. */
+  const readWhenScheduled = (call: Call, respond: Respond, run: (keyspace: Keyspace) => Uint8Array): void => {
+    call.scheduleWork(() => {
+      const { keyspace } = replica;
+      if (call.cancelled) refuse(respond, etcdErrors.requestCanceled());
+      else if (keyspace.hasData) respondWith(respond, () => run(keyspace));
+      else afterInstall(respond, () => readWhenScheduled(call, respond, run));
+    });
+  };
+
+  const timedRange = (keyspace: Keyspace, request: RangeRequest): RangeResult => {
     const startedAt = context.clock.now();
     let result: RangeResult | null = null;
     try {
@@ -88,14 +102,15 @@ export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] 
    * lot of data at once. Small single values are sent immediately.
    */
   const serveRange = (request: RangeRequest, caller: Caller, call: Call, respond: Respond): void => {
-    const { keyspace } = replica;
     if (request.rangeEnd !== "") {
-      return respondWhenScheduled(call, respond, () => {
+      return readWhenScheduled(call, respond, (keyspace) => {
         caller.requireCurrentLogin();
         caller.checkRead(request.key, request.rangeEnd);
         return encoderOf(call).range(view.header(keyspace.revision), timedRange(keyspace, request));
       });
     }
+    const { keyspace } = replica;
+    if (!keyspace.hasData) return afterInstall(respond, () => serveRange(request, caller, call, respond));
     let found: RangeResult;
     try {
       caller.requireCurrentLogin();
@@ -155,8 +170,7 @@ export function kvMethods(context: ServiceContext, space: QuotaGuard): Method[] 
         if (isReadOnly(request)) {
           const caller = access.callerOf(call);
           read(isSerializable(request), respond, () => {
-            const { keyspace } = replica;
-            respondWhenScheduled(call, respond, () => {
+            readWhenScheduled(call, respond, (keyspace) => {
               caller.requireCurrentLogin();
               caller.checkTxn(request);
               return encoderOf(call).txn(view.header(keyspace.revision), keyspace.readTxn(request));

@@ -25,7 +25,7 @@ import { subjectFields } from "../access/audit-fields.ts";
 import type { BidiCall, Method } from "../grpc-listener.ts";
 import { errorFor, unaryMethod } from "../messages.ts";
 import type { QuotaGuard } from "../quota.ts";
-import { execute, linearize, type ServiceContext } from "../service-context.ts";
+import { execute, installed, linearize, type ServiceContext } from "../service-context.ts";
 
 /** etcd's maximum lease TTL, in seconds. */
 const MAX_TTL = 9_000_000_000n;
@@ -62,6 +62,7 @@ export function leaseMethods(context: ServiceContext, space: QuotaGuard): Method
       async ({ ID }, call) => {
         const command = encodeCommand({ type: "leaseRevoke", id: ID });
         const caller = access.callerOf(call);
+        while (replica.auth.isEnabled && !replica.keyspace.hasData) await installed(replica);
         caller.requireCurrentLoginForLease(ID);
         const { revision } = await execute(replica, caller.sign(command));
         return { header: view.wireHeader(revision) };
@@ -171,7 +172,8 @@ function keepAlive({ replica, view, access, audit }: ServiceContext, call: BidiC
     let id = 0n;
     try {
       id = decodeKeepAliveRequest(bytes);
-      authorize(id);
+      // While a snapshot is loaded, the lease's keys are unknown, and only `catchUpAndRenew` can check them.
+      if (replica.keyspace.hasData) authorize(id);
     } catch (error) {
       return deny(id, error);
     }

@@ -3,6 +3,7 @@
  * Only the last chunk has `header`, `count` and `more`.
  */
 
+import type { QuorateError } from "../../../errors.ts";
 import type { RangeRequest, RangeResult } from "../../../shared/wire/kv.ts";
 import { decodeRangeRequest, encodeRangeStreamResponse } from "../../../shared/wire/kv-codec.ts";
 import { checkRangeRequest } from "../../../shared/wire/validate-request.ts";
@@ -24,11 +25,14 @@ export function rangeStream(context: ServiceContext): Method {
       checkRangeRequest(request);
       checkPageable(request);
       const caller = context.access.callerOf(call);
-      if (request.serializable) return send(context, request, call, caller);
-      context.replica.linearize((error) => {
+      const { replica } = context;
+      const start = (error: QuorateError | null): void => {
         if (error !== null) call.end(error);
         else send(context, request, call, caller);
-      });
+      };
+      if (!request.serializable) replica.linearize(start);
+      else if (replica.keyspace.hasData) start(null);
+      else replica.afterInstall(start);
     },
   };
 }

@@ -5,7 +5,7 @@ import { SnapshotRequestSchema, SnapshotResponseSchema } from "../../../shared/w
 import type { Keyspace } from "../../state-machine/keyspace.ts";
 import type { Method, StreamCall } from "../grpc-listener.ts";
 import { decodeMessage, encodeMessage, errorFor } from "../messages.ts";
-import { linearize, type ServiceContext } from "../service-context.ts";
+import { installed, linearize, type ServiceContext } from "../service-context.ts";
 import { type SnapshotPiece, snapshotPieces } from "../snapshot-file.ts";
 import type { Startup } from "../startup.ts";
 import { ETCD_CLUSTER_VERSION } from "../version.ts";
@@ -50,6 +50,7 @@ async function send(
   access.check(PATH, null, call);
   if (!isCurrent && replica.status().engine.untrusted) throw lostData();
   const rebuilt = (await unconfirmedState?.()) ?? null;
+  while (rebuilt === null && !replica.keyspace.hasData) await installed(replica);
   const keyspace = rebuilt ?? replica.keyspace;
   if (!isCurrent && startup?.stage === "incomplete" && (rebuilt === null || startup.wasEmpty))
     throw etcdErrors.noLeader();

@@ -41,7 +41,14 @@ import type { Watcher } from "../../state-machine/watch.ts";
 import type { Caller } from "../access/access.ts";
 import type { Call } from "../grpc-listener.ts";
 import type { QuotaGuard } from "../quota.ts";
-import { type CommandSuccess, execute, linearize, type ServiceContext } from "../service-context.ts";
+import {
+  type CommandSuccess,
+  execute,
+  installed,
+  linearize,
+  NO_TIMEOUT,
+  type ServiceContext,
+} from "../service-context.ts";
 
 /** A key in the wait queue. A key that is deleted and created again has a different revision. */
 export interface WaiterKey {
@@ -145,6 +152,8 @@ export class WaitQueue {
   async #join(lease: LeaseId, value: ByteString, call: Call): Promise<JoinResult> {
     const key = `${this.#prefix}${BigInt.asUintN(64, lease).toString(16)}`;
     this.#space.check(key.length + value.length);
+    const { replica } = this.#context;
+    while (!replica.keyspace.hasData) await installed(replica);
     let seen = this.#read({ ...rangeDefaults, key });
     for (;;) {
       if (call.cancelled) throw cancelledError();
@@ -188,6 +197,7 @@ export class WaitQueue {
     call.onCancel(() => wake());
     let isCertain = isFirst;
     for (;;) {
+      while (!replica.keyspace.hasData) await installed(replica, NO_TIMEOUT);
       if (call.cancelled) throw cancelledError();
       if (stopping.aborted) throw etcdErrors.serverStopped();
       const own = this.#read({ ...rangeDefaults, key });
@@ -219,8 +229,8 @@ export class WaitQueue {
    * waiters.
    */
   async #abandon({ key, written }: JoinResult): Promise<void> {
-    const { clock } = this.#context;
-    while (this.#read({ ...rangeDefaults, key })?.modRevision === written) {
+    const { clock, replica } = this.#context;
+    while (!replica.keyspace.hasData || this.#read({ ...rangeDefaults, key })?.modRevision === written) {
       try {
         await this.#commitIf({ key, target: CompareTarget.mod, modRevision: written }, deletionOf(key));
       } catch (error) {

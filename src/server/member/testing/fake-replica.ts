@@ -134,6 +134,10 @@ export class FakeReplica implements Replica {
     });
   }
 
+  afterInstall(): void {
+    throw new Error("a fake replica installs no snapshots");
+  }
+
   renewLease(id: LeaseId): Promise<number> {
     if (this.failWith !== null) return Promise.reject(this.failWith);
     return Promise.resolve(this.lessor.renew(id, this.#clock.now()) ?? 0);
