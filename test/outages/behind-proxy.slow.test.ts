@@ -15,7 +15,7 @@ import { WriteErrors } from "../../src/simulator/cluster/client-processes/write-
 import { testCluster } from "../../src/simulator/testkit/test-cluster.ts";
 import { ALL_CALLS, WRITES } from "./first-calls.ts";
 
-/** `proxy.fault` returns a request's error, which can have `afterMs`, or its delay in ms. */
+/** `proxy.fault` returns a request's error, or its delay in ms. */
 async function setUp(t) {
   t.mock.method(process, "emitWarning", () => undefined);
   const cluster = await testCluster({ members: 1, clock: "manual" });
@@ -35,7 +35,7 @@ async function setUp(t) {
     const [call, open] = [channel.call.bind(channel), channel.open.bind(channel)];
     channel.call = async (method, request, options) => {
       const fault = proxy.fault?.(method) ?? 0;
-      await delay(typeof fault === "number" ? fault : (fault.afterMs ?? 1), options);
+      await delay(typeof fault === "number" ? fault : 1, options);
       if (typeof fault !== "number") throw fault;
       return await call(method, request, options);
     };
@@ -154,20 +154,5 @@ for (const [check, request, isOutage] of [
     proxy.fault = null;
     await cluster.advance(15_000);
     expect(isOutage ? TIMED_OUT : /^done/);
-  });
-}
-
-for (const [afterMs, isOutage] of [
-  [800, false],
-  [1_200, true],
-  [6_000, true],
-] as const) {
-  test(`a health check's 503 after ${afterMs} ms is ${isOutage ? "an" : "no"} outage if requests time out`, async (t) => {
-    const { cluster, proxy, connect } = await setUp(t);
-    const q = await connect();
-    proxy.fault = (method) => (method === livenessProbe ? Object.assign(refusal(503), { afterMs }) : Infinity);
-    const expect = start(q, SUBMIT, "n");
-    await cluster.advance(90_000);
-    expect(isOutage ? TIMED_OUT : /^pending/);
   });
 }

@@ -35,16 +35,6 @@ export const EXCEPTIONS: readonly Exception[] = [
     },
   },
   {
-    corrected:
-      "With a history budget or retention, history filled the memory and a nearly empty store refused every write. " +
-      "It is now compacted early. The current tests assert that a setting of 0 still turns that off.",
-    tests: {
-      "b6b928b:src/cli/serve/early-compaction.test.ts": [
-        "an explicit budget or retention turns early compaction off, even at its default value",
-      ],
-    },
-  },
-  {
     conflict:
       "0.6 limited calls after one slow response, and every burst to a lock backend, which failed calls that 0.5 " +
       "completed. The limit now needs evidence of a queue. The current tests give it that, and assert the same.",
