@@ -3,7 +3,7 @@
  * errors of their own.
  *
  * - `TRANSACTION_ABORTED`: no participant was changed. `cause` is the callback's error, the error with which a
- *   participant voted no, `TIMEOUT` or `ABORTED`. Retryable if the cause is.
+ *   participant voted no, `TIMEOUT` or `ABORTED`. Retryable if the cause is, or if it wraps a deadlock.
  * - `OUTCOME_UNKNOWN`: the transaction committed or aborted as a whole, but this process cannot determine which.
  * - `PARTIALLY_COMMITTED`: the transaction aborted, but a participant has or may have changes that it cannot roll back.
  * - `CONFLICT`: another client changed or locked keys that the transaction reads or writes. Retryable.
@@ -14,19 +14,32 @@
  * - `CLOSED`: the client is closed.
  */
 
-import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
+import { GrpcStatus, hasCode, isError, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { KV } from "./names.ts";
 
-/** @param unanswered the participants that had not responded, if the transaction timed out */
-export function transactionAborted(cause: unknown, unanswered: readonly string[] = []): QuorateError {
+/**
+ * @param unanswered the participants that had not responded, if the transaction timed out
+ * @param wrapsDeadlock whether `cause` is the application's error around a deadlock
+ */
+export function transactionAborted(
+  cause: unknown,
+  unanswered: readonly string[] = [],
+  wrapsDeadlock = false,
+): QuorateError {
   const reason = isError(cause) ? cause.message : String(cause);
   return new QuorateError(
     "TRANSACTION_ABORTED",
     GrpcStatus.aborted,
     `the transaction was aborted, nothing of it was done: ${reason}${waitingFor(unanswered)}`,
-    { cause, retryable: cause instanceof QuorateError && cause.retryable },
+    { cause, retryable: cause instanceof QuorateError ? cause.retryable : wrapsDeadlock },
   );
+}
+
+/** Whether `attempts` retries after this error. */
+export function isAbortByConflict(error: unknown): boolean {
+  if (!hasCode(error, "TRANSACTION_ABORTED")) return false;
+  return error.cause instanceof QuorateError ? error.cause.code === "CONFLICT" : error.retryable;
 }
 
 export function outcomeUnknown(name: string, cause: unknown, unanswered: readonly string[] = []): QuorateError {

@@ -33,7 +33,7 @@ export interface GlobalTransactionOptions extends CallOptions {
    * transaction aborts.
    */
   readonly timeoutMs?: number;
-  /** Maximum number of attempts when the transaction fails with `CONFLICT`; default 1. */
+  /** Maximum number of attempts when the transaction fails with `CONFLICT`, or with an error that wraps a deadlock; default 1. */
   readonly attempts?: number;
 }
 

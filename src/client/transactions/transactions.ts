@@ -28,6 +28,7 @@ import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { TransactionTurns, updatedKeysOf } from "../kv/transaction-turns.ts";
 import { Lifetime } from "../session/lifetime.ts";
 import type { SessionSource } from "../session/session.ts";
+import { deadlockIn } from "./branch-errors.ts";
 import { type Attempt, type Commit, twoPhaseAttempt } from "./coordinator/attempt.ts";
 import { collectParticipants } from "./coordinator/collect-participants.ts";
 import { CoordinatorId } from "./coordinator/coordinator-id.ts";
@@ -43,7 +44,7 @@ import { ParticipantWaits } from "./coordinator/participant-waits.ts";
 import { type Recovered, Recovery } from "./coordinator/recovery.ts";
 import { Slots } from "./coordinator/slots.ts";
 import type { CommitResult } from "./coordinator/two-phase-run.ts";
-import { closedTransactions, notAwaited, outcomeUnknown, transactionAborted } from "./errors.ts";
+import { closedTransactions, isAbortByConflict, notAwaited, outcomeUnknown, transactionAborted } from "./errors.ts";
 import { type GlobalTransaction, RunningTransaction } from "./global-transaction.ts";
 import { isThreePhase, KV, realmOf, validParticipant } from "./names.ts";
 import { type GlobalTransactionOptions, RUN, type TransactionsOptions } from "./options.ts";
@@ -195,8 +196,7 @@ export class Transactions implements AsyncDisposable {
       try {
         return await this.#runAttempt(work, protocol, ctx, endsAt, timeoutMs);
       } catch (error) {
-        const isConflict = hasCode(error, "TRANSACTION_ABORTED") && hasCode((error as Error).cause, "CONFLICT");
-        if (!isConflict || attempt === attempts || ctx.isDone) throw error;
+        if (!isAbortByConflict(error) || attempt === attempts || ctx.isDone) throw error;
         const keys = updatedKeysOf.get((error as Error).cause as Error) ?? [];
         // If the deadline passes during the backoff, report the conflict instead of the timeout.
         await turns.beforeRetry(keys, backoff.next(), ctx).catch(() => Promise.reject(error));
@@ -387,7 +387,7 @@ export class Transactions implements AsyncDisposable {
       case "unknown":
         throw outcomeUnknown(name, result.cause, unanswered);
       case "aborted":
-        throw transactionAborted(result.cause, unanswered);
+        throw transactionAborted(result.cause, unanswered, deadlockIn(result.cause, name) !== undefined);
       case "committed": {
         using applyCtx = new OperationContext(
           this.#store.clock,

@@ -5,10 +5,9 @@
 
 import { isError } from "../../../errors.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
+import { causesOf } from "../branch-errors.ts";
 import { KV } from "../names.ts";
 
-/** Bounds the search through an error's causes, which may form a cycle. */
-const MAX_CAUSES = 8;
 /** A call that begins with less time than this, and with less than a third of the timeout, may fail in a healthy participant. */
 const FAIR_TIME_MS = 2_000;
 /** The errors of a handle's call that are no response to the application's request. */
@@ -87,11 +86,4 @@ export class ParticipantWaits {
 /** `TimeoutError` is the reason of `AbortSignal.timeout()`. */
 function isTimeout(error: Error): boolean {
   return causesOf(error).some((cause) => hasCode(cause, "TIMEOUT") || cause.name === "TimeoutError");
-}
-
-/** Returns the error and its causes. */
-function causesOf(error: unknown): readonly Error[] {
-  const errors: Error[] = [];
-  for (let next = error; isError(next) && errors.length < MAX_CAUSES; next = next.cause) errors.push(next);
-  return errors;
 }

@@ -1,8 +1,10 @@
 /** What the branches of all SQL databases share: statements run in order, and a branch ends exactly once. */
+import { hasCode } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { SerialQueue } from "../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
+import { markBranchError } from "../branch-errors.ts";
 import { SavepointCalls } from "../handle-calls.ts";
 import type { Savepoint, TransactionName } from "../participant.ts";
 import { branchEnded } from "./errors.ts";
@@ -24,9 +26,9 @@ interface SqlHandle {
 
 export abstract class SqlBranch<Handle extends SqlHandle> {
   abstract readonly handle: Handle;
-  protected readonly queue: SerialQueue = new SerialQueue();
   protected readonly statementTimeoutMs: number;
   protected hasEnded = false;
+  readonly #queue = new SerialQueue();
   readonly #host: BranchHost;
   readonly #transaction: TransactionName;
   readonly #session: SqlSession;
@@ -49,6 +51,19 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
   /** Sets `SAVEPOINT`, in place of an earlier one. */
   protected abstract setSavepoint(): Promise<unknown>;
   protected abstract rollBackToSavepoint(): Promise<void>;
+  /** Whether the driver's error is a deadlock or a serialization failure. */
+  protected abstract isDeadlock(error: unknown): boolean;
+
+  /** Runs one of the application's statements after the earlier ones. */
+  protected runStatement<T>(statement: () => Promise<T>): Promise<T> {
+    return this.#queue.run(() => statement().catch((error: unknown) => Promise.reject(this.#marked(error))));
+  }
+
+  #marked(error: unknown): unknown {
+    if (hasCode(error, "CONFLICT") && this.isDeadlock(error.cause))
+      markBranchError(error, this.#transaction, "deadlock");
+    return error;
+  }
 
   /** The savepoint is set only when a statement needs it, because SET TRANSACTION must come before it. */
   async savepoint(): Promise<Savepoint<Handle>> {
@@ -66,7 +81,7 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
         const state = this.#savepoint;
         this.#savepoint = "none";
         if (state === "failed") throw new Error("the database did not set a savepoint");
-        if (state === "set") await this.queue.run(() => this.#undo(call));
+        if (state === "set") await this.#queue.run(() => this.#undo(call));
       },
     };
   }
@@ -116,7 +131,7 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
   async #rollback(call: CallOptions): Promise<void> {
     if (this.hasEnded) return await (this.#killing ?? undefined);
     this.hasEnded = true;
-    if (this.queue.count > 0) return await this.killSession();
+    if (this.#queue.count > 0) return await this.killSession();
     try {
       const ctx = this.#host.beginCall(this.describe("rollback"), call);
       await this.rollBackAndRelease(ctx).finally(() => ctx.release());
@@ -136,7 +151,7 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
     const ctx = this.#host.beginCall(description, call);
     this.hasEnded = true;
     try {
-      return await this.queue.run(() => {
+      return await this.#queue.run(() => {
         if (this.#killing !== null) throw branchEnded(description);
         if (ctx.reason !== null) throw ctx.reason;
         return action(ctx);

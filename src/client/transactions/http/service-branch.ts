@@ -6,6 +6,7 @@
 import { hasCode } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { deadlockIn } from "../branch-errors.ts";
 import { partiallyCommitted } from "../errors.ts";
 import type { Branch, PreparedVote, Savepoint, TransactionName } from "../participant.ts";
 import { callNotUndone, commitTooLate } from "./errors.ts";
@@ -41,7 +42,8 @@ export class ServiceBranch<Handle> {
       const result = await work((savepoint ?? this.#branch).handle);
       await savepoint?.release();
       return result;
-    } catch (error) {
+    } catch (thrown) {
+      const error = deadlockIn(thrown, this.#options.transaction) ?? thrown;
       this.#hasFailedCall = true;
       if (isAtomic) this.#refusal = await this.#undo(savepoint, error);
       throw error;

@@ -25,7 +25,7 @@ import type { PreparedBranches } from "../missing-branches.ts";
 import { checkQuery } from "../options.ts";
 import { type BranchHost, SAVEPOINT, SqlBranch } from "../sql-branch.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
-import { ErrorNumber, errorNumber, isConflict, isStatementTimeout, type MariadbResult } from "./driver.ts";
+import { ErrorNumber, errorNumber, isConflict, isDeadlock, isStatementTimeout, type MariadbResult } from "./driver.ts";
 import { ownerLock } from "./owner-lock.ts";
 import type { RollbackGuard } from "./rollback-guard.ts";
 import type { MariadbSession } from "./session.ts";
@@ -91,7 +91,7 @@ export class MariadbBranch extends SqlBranch<MariadbHandle> implements Branch<Ma
     this.#xid = xid;
     this.handle = {
       query: <Row extends object>(sql: string, values?: readonly unknown[], call: CallOptions = {}) =>
-        this.queue.run(() => this.#query(sql, values, call)) as Promise<MariadbResult<Row>>,
+        this.runStatement(() => this.#query(sql, values, call)) as Promise<MariadbResult<Row>>,
     };
   }
 
@@ -265,6 +265,10 @@ export class MariadbBranch extends SqlBranch<MariadbHandle> implements Branch<Ma
     const cause = errorNumber(error) === ErrorNumber.wrongState ? (this.#lastError ?? error) : error;
     if (isConflict(errorNumber(error) ?? 0)) return conflict(description, error);
     return isError(cause) && "retryable" in cause ? cause : refused(description, cause);
+  }
+
+  protected isDeadlock(error: unknown): boolean {
+    return isDeadlock(errorNumber(error) ?? 0);
   }
 
   protected setSavepoint(): Promise<unknown> {

@@ -99,14 +99,12 @@ export function isConnectionLoss(error: unknown): boolean {
   return number === null || FATAL_ERRORS.has(number);
 }
 
-/**
- * Returns true for a deadlock (1614 if detected at prepare), a lock wait timeout (also 1613, and 3572 for MySQL's
- * NOWAIT), or a concurrently changed row (1020).
- */
+/** Returns true for a deadlock (1614 if detected at prepare), or a concurrently changed row (1020). */
+export function isDeadlock(number: number): boolean {
+  return number === ErrorNumber.deadlock || number === 1614 || number === 1020;
+}
+
+/** Returns true for those of `isDeadlock`, and for a lock wait timeout (also 1613, and 3572 for MySQL's NOWAIT). */
 export function isConflict(number: number): boolean {
-  return (
-    number === ErrorNumber.deadlock ||
-    number === ErrorNumber.lockWaitTimeout ||
-    [1020, 1613, 1614, 3572].includes(number)
-  );
+  return isDeadlock(number) || number === ErrorNumber.lockWaitTimeout || number === 1613 || number === 3572;
 }

@@ -61,9 +61,14 @@ export const SqlState = {
   protocolViolation: "08P01",
 } as const;
 
+/** Returns true for a deadlock or a serialization failure. */
+export function isDeadlock(state: string): boolean {
+  return state === "40001" || state === SqlState.deadlock;
+}
+
 /** Returns true for a serialization failure, a deadlock or a lock timeout. */
 export function isConflict(state: string): boolean {
-  return state === "40001" || state === SqlState.deadlock || state === "55P03";
+  return isDeadlock(state) || state === "55P03";
 }
 
 /** Returns true for an authentication failure (class 28). */
