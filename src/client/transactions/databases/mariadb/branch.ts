@@ -25,7 +25,15 @@ import type { PreparedBranches } from "../missing-branches.ts";
 import { checkQuery } from "../options.ts";
 import { type BranchHost, SAVEPOINT, SqlBranch } from "../sql-branch.ts";
 import { headOf, type Statement, statementsOf } from "../sql-tokens.ts";
-import { ErrorNumber, errorNumber, isConflict, isDeadlock, isStatementTimeout, type MariadbResult } from "./driver.ts";
+import {
+  ErrorNumber,
+  errorNumber,
+  isConflict,
+  isDeadlock,
+  isStatementTimeout,
+  type MariadbResult,
+  resultOf,
+} from "./driver.ts";
 import { ownerLock } from "./owner-lock.ts";
 import type { RollbackGuard } from "./rollback-guard.ts";
 import type { MariadbSession } from "./session.ts";
@@ -201,7 +209,7 @@ export class MariadbBranch extends SqlBranch<MariadbHandle> implements Branch<Ma
     try {
       for (const action of ["END", "ROLLBACK"]) await this.#session.query(`XA ${action} ${xidText(this.#xid)}`);
       await this.start([...this.#characteristics, setTransaction]);
-      return { rows: [], affectedRows: 0, insertId: 0 };
+      return resultOf([{ affectedRows: 0, insertId: 0 }, undefined]);
     } catch (error) {
       const failure = this.#session.isLost ? unavailable(description, error) : refused(description, error);
       // No transaction is open, so any further statement would be autocommitted.
