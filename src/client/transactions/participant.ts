@@ -139,4 +139,10 @@ export interface Savepoint<Handle> {
   release(): Promise<void>;
   /** Undoes that work, including calls in flight, and leaves the branch usable. Rejects if it cannot. */
   rollback(call: CallOptions): Promise<void>;
+  /**
+   * Undoes the work after a successful `release`, for a call that the coordinator has abandoned. It is called at most once,
+   * and before any other use of the branch. Without this method the work stays, and the coordinator warns.
+   * @returns true if the work is undone, or false if all of it stays. After a rejection, the branch can only abort.
+   */
+  undo?(call: CallOptions): Promise<boolean>;
 }

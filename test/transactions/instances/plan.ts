@@ -22,6 +22,10 @@ const RATES = {
   failedCall: 10,
   /** The proxy holds every copy of a sole participant's commit, for a moment or beyond the transaction's timeout. */
   heldCommit: 30,
+  /** A call writes, and then takes longer than a short timeout. */
+  slowCall: 20,
+  /** The proxy loses the response to every copy of a call whose error the application catches. */
+  silentCall: 30,
 };
 export type Fault = keyof typeof RATES;
 export const FAULTS = Object.keys(RATES) as Fault[];
@@ -42,7 +46,7 @@ export function diceOf(seed: number, faults: readonly Fault[]): Dice {
     ...random,
     injected,
     fault: (name, weight = 1) => {
-      const isDue = random.below(1_000) < 10 * weight * (rates.get(name) ?? 0);
+      const isDue = rates.has(name) && random.below(1_000) < 10 * weight * (rates.get(name) ?? 0);
       if (isDue) injected.add(name);
       return isDue;
     },

@@ -68,7 +68,8 @@ export function database(name: string, { timeline }: MemoryWorld, dice: Dice): R
             if (dice.fault("failedStatement", 3)) throw new Error("the savepoint does not exist");
             session.writes.length = length;
           };
-          return { handle, release: async () => undefined, rollback: () => inOrder(false, undo) };
+          const rollback = () => inOrder(false, undo);
+          return { handle, release: async () => undefined, rollback, undo: () => rollback().then(() => true) };
         },
         prepare: () =>
           end(() => {

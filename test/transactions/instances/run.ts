@@ -21,6 +21,8 @@ export interface Setup {
   readonly handlers: Library;
   readonly faults?: readonly Fault[];
   readonly maxInstances?: number;
+  /** The kinds of violation that these releases do not prevent. */
+  readonly tolerated?: readonly string[];
 }
 
 interface Result extends Plan {
@@ -28,11 +30,14 @@ interface Result extends Plan {
   /** `committed`, or the error's code. */
   readonly outcome: string;
   readonly succeeded: readonly Call[];
+  /** The services of which the coordinator has warned that a call may have stayed. */
+  readonly warned: string[];
   /** The rows that a check after an unknown outcome has found. */
   readonly checked: readonly string[] | null;
 }
 
-export async function runSeed(seed: number, { coordinator, handlers, faults = FAULTS, maxInstances = 3 }: Setup) {
+export async function runSeed(seed: number, setup: Setup) {
+  const { coordinator, handlers, faults = FAULTS, maxInstances = 3, tolerated = [] } = setup;
   const world = new MemoryWorld(seed);
   const dice = diceOf(seed, faults);
   const { clock } = world.client().store;
@@ -42,19 +47,22 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
   const sleep = (ms: number) => new Promise<void>((resolve) => clock.after(ms, resolve));
 
   const plans = Array.from({ length: TRANSACTIONS }, (_, number) => planTransaction(number, dice));
-  const services: Service[] = [];
-  const participants = SERVICES.map((name) => {
+  const services = SERVICES.map((name) => {
     const resource = dice.pick([database, database, store])(name, world, dice);
-    const service = new Service({ world, dice, handlers, sleep, log }, resource, 1 + dice.below(maxInstances));
-    services.push(service);
-    const options = { secret: SECRET, fetch: service.fetch, attemptTimeoutMs: 1_000 };
-    return coordinator.httpParticipant(name, `http://${name}.invalid`, options);
+    return new Service({ world, dice, handlers, sleep, log }, resource, 1 + dice.below(maxInstances));
   });
+  const warnings: string[] = [];
+  using _warnings = onWarning("QUORATE_ABANDONED_CALL", (message) => warnings.push(message));
   const q = new coordinator.Quorate(world.client().store, dice.pick([{}, { defaults: "0.7" }]));
   const all = (what: "rows" | "inDoubt" | "open") => services.flatMap(({ resource }) => resource[what]());
 
   async function transact(plan: Plan): Promise<Result> {
     await sleep(plan.startMs);
+    // A participant limits its warnings, so each transaction has its own.
+    const participants = SERVICES.map((service, index) => {
+      const options = { secret: SECRET, fetch: services[index].fetch, attemptTimeoutMs: 1_000 };
+      return coordinator.httpParticipant(service, `http://${service}.invalid`, options);
+    });
     const succeeded: Call[] = [];
     const startedAt = clock.now();
     let workMs = 0;
@@ -63,6 +71,7 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
       name = tx.name;
       const send = async (call: Call): Promise<void> => {
         const handle = tx.on(participants.find((participant) => participant.name === call.service));
+        if (call.isCaught && dice.fault("silentCall")) services[SERVICES.indexOf(call.service)].silenced.add(call.row);
         try {
           await handle.call(call.path, call.row, { timeoutMs: call.timeoutMs });
           succeeded.push(call);
@@ -79,10 +88,11 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
       .catch((thrown) => thrown);
     log(`${name}: ${error?.message ?? "committed"}`);
     const outcome = error === undefined ? "committed" : error.code;
-    if (outcome !== "OUTCOME_UNKNOWN") return { ...plan, name, succeeded, outcome, checked: null };
+    const result = { ...plan, name, succeeded, outcome, warned: [], checked: null };
+    if (outcome !== "OUTCOME_UNKNOWN") return result;
     // A service counts the timeout from the arrival of `begin`, which was at some time during the work.
     await sleep(Math.max(0, startedAt + TIMEOUT_MS - clock.now()) + workMs + SETTLE_MS);
-    return { ...plan, name, succeeded, outcome, checked: all("rows") };
+    return { ...result, checked: all("rows") };
   }
 
   const results = await world.runUntil(Promise.all(plans.map(transact)));
@@ -91,28 +101,39 @@ export async function runSeed(seed: number, { coordinator, handlers, faults = FA
   for (let ms = 0; ms < RECOVERY_MS && all("inDoubt").length > 0; ms += 1_000) await world.advance(1_000);
   await world.runUntil(q.close());
   await world.advance(IDLE_MS);
+  for (const { name, warned } of results)
+    warned.push(...warnings.filter((text) => text.includes(` ${name} `)).map((text) => text.split(":")[0]));
 
   const violations = [
     ...results.flatMap((result) => violationsOf(result, all("rows"))),
     ...(all("rows").includes(FAILED_ROW) ? ["failed call: its write has committed"] : []),
     ...all("inDoubt").map((name) => `in doubt: ${name}`),
     ...all("open").map((name) => `never rolled back: ${name}`),
-  ];
+  ].filter((violation) => !tolerated.includes(violation.split(":")[0]));
   const requests = services.reduce((sum, service) => sum + service.requests, 0);
   return { results, violations, requests, trace, injected: dice.injected };
 }
 
-/** A call that failed may still have run, so a commit may contain its row. */
+function onWarning(code: string, listener: (message: string) => void): Disposable {
+  const emitWarning = process.emitWarning.bind(process);
+  process.emitWarning = (message, options) =>
+    options?.code === code ? listener(message) : emitWarning(message, options);
+  return { [Symbol.dispose]: () => void (process.emitWarning = emitWarning) };
+}
+
 function violationsOf(
-  { name, protocol, outcome, calls, succeeded, checked }: Result,
+  { name, protocol, outcome, calls, succeeded, checked, warned, isConcurrent }: Result,
   rows: readonly string[],
 ): string[] {
   const stored = rows.filter((row) => calls.some((call) => call.row === row));
   const expected = succeeded.filter(({ path }) => path === "insert").map(({ row }) => row);
   const isWhole = expected.every((row) => stored.includes(row));
+  const abandoned = calls.filter((call) => stored.includes(call.row) && !succeeded.includes(call));
   const checks = {
     "half commit": stored.length > 0 && !isWhole,
     "repeated call": new Set(stored).size < stored.length,
+    "abandoned call without a warning": abandoned.some(({ service }) => !warned.includes(service)),
+    "abandoned call without overlap": abandoned.length > 0 && !isConcurrent,
     "false commit": outcome === "committed" && stored.length === 0 && !isWhole,
     "false abort": outcome === "TRANSACTION_ABORTED" && stored.length > 0,
     "late commit":

@@ -36,6 +36,8 @@ export class Service {
   readonly #env: Environment;
   readonly #instances: (Instance | null)[];
   readonly #heldCommits = new Map<string, Promise<void> | null>();
+  /** The rows of the calls that get no response. */
+  readonly silenced = new Set<string>();
   readonly #routes = new Map<string, { instance: number; readonly messages: Message[] }>();
 
   constructor(env: Environment, resource: Resource, instances: number) {
@@ -79,7 +81,8 @@ export class Service {
     if (dice.fault("loseRequest")) return null;
     let response = await this.#deliver(target, message, "request");
     if (dice.fault("retry", weight)) response = await this.#deliver(any(), message, "proxy's retry");
-    if (!dice.fault("loseResponse")) return response;
+    const isSilenced = this.silenced.has(JSON.parse(Buffer.from(message.init.body).toString()).body);
+    if (!isSilenced && !dice.fault("loseResponse")) return response;
     log(`the response to ${message.url} is lost`);
     return null;
   }
@@ -122,7 +125,7 @@ export class Service {
   }
 
   #start(): Instance {
-    const { world, handlers, dice } = this.#env;
+    const { world, handlers, dice, sleep } = this.#env;
     const client = world.client();
     const { participant, disconnect } = this.resource.connect(client, handlers);
     const handler = handlers.participantHandler(participant, {
@@ -135,6 +138,7 @@ export class Service {
           throw new Error("failed after a write");
         }
         if (path === "insert") await this.resource.insert(handle, body as string);
+        if (dice.fault("slowCall")) await sleep(dice.pick([400, 2_000]));
         return body;
       },
     });

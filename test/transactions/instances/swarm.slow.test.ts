@@ -6,7 +6,7 @@
 // Needs its own process: it replaces the global timers before the library loads.
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
-import { CURRENT, checkOut, importEntryPoint, missingHistory } from "../../release/releases.ts";
+import { CURRENT, checkOut, importEntryPoint, missingHistory, V0_9 } from "../../release/releases.ts";
 import { FAULTS, type Library } from "./plan.ts";
 import { runSeed, type Setup } from "./run.ts";
 
@@ -14,6 +14,7 @@ const RELEASE = "80ea05e7";
 const GATE_SEEDS = 30;
 const [first = 1, count = GATE_SEEDS] = process.env.QUORATE_SEEDS?.split(":").map(Number) ?? [];
 const library = await importEntryPoint<Library>(CURRENT, "./core");
+const [UNWARNED, NOT_UNDONE] = ["abandoned call without a warning", "abandoned call without overlap"];
 const current = { coordinator: library, handlers: library };
 
 /** Fails at the first violation, with the requests of its transaction. */
@@ -53,7 +54,8 @@ describe("compared with 0.7", { skip: missingHistory(RELEASE) }, () => {
   let released: Setup;
   before(async () => {
     const old = await importEntryPoint<Library>(checkOut(RELEASE, ["src", "package.json"]), "./core");
-    released = { coordinator: old, handlers: old };
+    const faults = FAULTS.filter((name) => name !== "slowCall" && name !== "silentCall");
+    released = { coordinator: old, handlers: old, faults, tolerated: [UNWARNED, NOT_UNDONE] };
   });
 
   test("the same search finds a transaction of 0.7 that reports a commit and stores only a part", async () => {
@@ -92,4 +94,27 @@ test("the same search finds the failed calls and late commits of 0.8", {
     for (const violation of violations) missed.delete(violation.split(":")[0]);
   }
   assert.deepEqual([...missed], []);
+});
+
+describe("with 0.9", { skip: missingHistory(V0_9[0]) }, () => {
+  const SEEDS = 10;
+  let old: Library;
+  before(async () => {
+    old = await importEntryPoint<Library>(checkOut(V0_9[0], ["src", "package.json"]), "./core");
+  });
+
+  test("the same search finds a call of 0.9 that commits beside its fallback", async () => {
+    const setup = { coordinator: old, handlers: old, tolerated: [UNWARNED] };
+    await assert.rejects(search(setup, 1, GATE_SEEDS), new RegExp(NOT_UNDONE));
+  });
+
+  test("services of 0.9 keep transactions whole, and the coordinator warns of the calls that stay", async () => {
+    const { committed } = await search({ coordinator: library, handlers: old, tolerated: [NOT_UNDONE] }, first, SEEDS);
+    assert.ok(committed > 0.2);
+  });
+
+  test("a coordinator of 0.9 keeps transactions whole", async () => {
+    const setup = { coordinator: old, handlers: library, tolerated: [UNWARNED, NOT_UNDONE] };
+    assert.ok((await search(setup, first, SEEDS)).committed > 0.2);
+  });
 });

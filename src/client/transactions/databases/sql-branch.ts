@@ -20,6 +20,8 @@ export interface BranchHost {
 
 export const SAVEPOINT = "SAVEPOINT quorate_call";
 
+type SavepointState = "none" | "due" | "set" | "failed";
+
 interface SqlHandle {
   query(text: string, values?: readonly unknown[], call?: CallOptions): Promise<unknown>;
 }
@@ -35,7 +37,7 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
   readonly #deadline: number;
   /** Set when the session is destroyed. Resolves after the attempt to kill it on the server. */
   #killing: Promise<void> | null = null;
-  #savepoint: "none" | "due" | "set" | "failed" = "none";
+  #savepoint: SavepointState = "none";
 
   constructor(host: BranchHost, transaction: TransactionName, session: SqlSession, remainingMs: number) {
     this.#host = host;
@@ -70,19 +72,28 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
     this.#savepoint = "due";
     const calls = new SavepointCalls();
     const query: SqlHandle["query"] = (text, values, call) => calls.run(() => this.handle.query(text, values, call));
+    // The database keeps the savepoint until the next one is set.
+    let state: SavepointState = "none";
+    const end = (): void => {
+      state = this.#savepoint;
+      this.#savepoint = "none";
+    };
+    const undo = async (call: CallOptions): Promise<boolean> => {
+      if (state === "set") await this.#queue.run(() => this.#undo(call));
+      return state !== "failed";
+    };
     return {
       handle: { query } as Handle,
       release: async () => {
         calls.release();
-        this.#savepoint = "none";
+        end();
       },
       rollback: async (call) => {
         await calls.drain();
-        const state = this.#savepoint;
-        this.#savepoint = "none";
-        if (state === "failed") throw new Error("the database did not set a savepoint");
-        if (state === "set") await this.#queue.run(() => this.#undo(call));
+        end();
+        if (!(await undo(call))) throw new Error("the database did not set a savepoint");
       },
+      undo,
     };
   }
 

@@ -31,6 +31,8 @@ export interface BranchLimits {
 /** The options of a request, with the branch token from its body. Coordinators before 0.8 send none. */
 export interface BranchRequest extends CallOptions {
   readonly token?: unknown;
+  /** The numbers of the calls that the coordinator has abandoned. */
+  readonly abandoned?: readonly number[];
 }
 
 interface Entry<Handle> {
@@ -131,31 +133,37 @@ export class Branches<Handle> {
     return this.#find(transaction, token) !== undefined;
   }
 
+  /** Returns those of a request's abandoned calls that leave nothing in the branch. Call it once that request has succeeded. */
+  async undone(transaction: TransactionName, { token, abandoned = [] }: BranchRequest): Promise<readonly number[]> {
+    return (await this.#find(transaction, token)?.branch)?.undone(abandoned) ?? [];
+  }
+
   /**
    * Runs one call of the service in an open branch. A duplicate with the same `key` gets the same response.
+   * @param key ends with a slash and the call's number
    * @param run the service's operation. If the branch is rolled back, its signal is aborted and its result is not
    * awaited.
    */
   async call<T>(
     transaction: TransactionName,
     key: string,
-    { token, ...call }: BranchRequest,
+    { token, abandoned, ...call }: BranchRequest,
     run: (handle: Handle, signal: AbortSignal) => Promise<T>,
   ): Promise<T> {
-    const entry = this.#find(transaction, token);
+    const entry = this.#receive(transaction, token, abandoned);
     if (entry === undefined || entry.state !== "open") throw branchEnded(transaction);
     return await this.#runOnce(transaction, entry, key, call, async (branch) => {
       if (entry.state !== "open") throw branchEnded(transaction);
       const { signal } = entry.stop;
       return await raceWithSignal(
-        branch.call((handle) => run(handle, signal)),
+        branch.call(Number(key.slice(key.lastIndexOf("/") + 1)), (handle) => run(handle, signal)),
         signal,
       );
     });
   }
 
-  async prepare(transaction: TransactionName, { token, ...call }: BranchRequest): Promise<PreparedVote> {
-    const entry = this.#find(transaction, token);
+  async prepare(transaction: TransactionName, { token, abandoned, ...call }: BranchRequest): Promise<PreparedVote> {
+    const entry = this.#receive(transaction, token, abandoned);
     // Without an entry, the service may have restarted, or another instance may have prepared the branch, so ask the
     // participant.
     if (entry === undefined) {
@@ -180,8 +188,8 @@ export class Branches<Handle> {
     });
   }
 
-  async commitAlone(transaction: TransactionName, { token, ...call }: BranchRequest): Promise<void> {
-    const entry = this.#find(transaction, token);
+  async commitAlone(transaction: TransactionName, { token, abandoned, ...call }: BranchRequest): Promise<void> {
+    const entry = this.#receive(transaction, token, abandoned);
     if (entry === undefined) {
       if ((await this.#participant.status(transaction, call)) === "committed") return;
       throw branchEnded(transaction);
@@ -263,6 +271,13 @@ export class Branches<Handle> {
   #find(transaction: TransactionName, token: unknown): Entry<Handle> | undefined {
     const entry = this.#entries.get(transaction);
     return (token === undefined ? entry?.requiresToken === false : entry?.token === token) ? entry : undefined;
+  }
+
+  /** Finds a request's branch, and tells it of abandoned calls at once, so that those that are still queued do not run. */
+  #receive(transaction: TransactionName, token: unknown, abandoned: readonly number[] = []): Entry<Handle> | undefined {
+    const entry = this.#find(transaction, token);
+    if (abandoned.length > 0) entry?.branch.then((branch) => branch.abandon(abandoned)).catch(() => undefined);
+    return entry;
   }
 
   /** Forgets the prepared branches that another instance has finished, so that they do not count toward `maxBranches`. */

@@ -9,6 +9,7 @@
  * - `REQUEST_TOO_LARGE`, `RESPONSE_TOO_LARGE`: a message exceeds the size limit.
  * - `EXHAUSTED`: the service already has `maxBranches` branches. Retryable.
  * - `NOT_FOUND`: the service has no such route.
+ * - `ABORTED`: a call arrived after the coordinator had abandoned it.
  * - `REFUSED`: the service rejected the request with an error of its own.
  * - `INVALID_ARGUMENT`, `BAD_ANSWER`: a request or a response is invalid.
  */
@@ -46,6 +47,14 @@ export function callNotUndone(transaction: string, failure: unknown, problem: un
     GrpcStatus.failedPrecondition,
     `the branch of ${transaction} can only abort, because a call failed (${messageOf(failure)}) and could not be undone ` +
       `(${messageOf(problem)}): continue in a new transaction`,
+  );
+}
+
+export function callAbandoned(transaction: string, number: number): QuorateError {
+  return new QuorateError(
+    "ABORTED",
+    GrpcStatus.cancelled,
+    `call ${number} of ${transaction} was not run, because the coordinator has abandoned it`,
   );
 }
 

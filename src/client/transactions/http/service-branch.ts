@@ -1,6 +1,7 @@
 /**
  * One branch at a service. It decides whether the branch may still commit after a call has failed, or after the
- * transaction's deadline. The caller runs its methods one at a time.
+ * transaction's deadline, and undoes the calls that the coordinator has abandoned. The caller runs its asynchronous
+ * methods one at a time.
  */
 
 import { hasCode } from "../../../errors.ts";
@@ -9,7 +10,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { deadlockIn } from "../branch-errors.ts";
 import { partiallyCommitted } from "../errors.ts";
 import type { Branch, PreparedVote, Savepoint, TransactionName } from "../participant.ts";
-import { callNotUndone, commitTooLate } from "./errors.ts";
+import { callAbandoned, callNotUndone, commitTooLate } from "./errors.ts";
 
 export interface ServiceBranchOptions {
   readonly participant: string;
@@ -28,19 +29,40 @@ export class ServiceBranch<Handle> {
   #hasFailedCall = false;
   /** Why the branch can only abort. */
   #refusal: Error | null = null;
+  /** The calls that the coordinator has abandoned. Created on first use, because ended branches stay in memory for minutes. */
+  #abandoned: Set<number> | null = null;
+  /** The calls that have succeeded and are not undone. */
+  readonly #kept: number[] = [];
+  /** The latest call, if it has succeeded. A branch has one savepoint, so no other call can be undone. */
+  #latest: { readonly number: number; readonly savepoint: Savepoint<Handle> | undefined } | null = null;
 
   constructor(branch: Branch<Handle>, options: ServiceBranchOptions) {
     this.#branch = branch;
     this.#options = options;
   }
 
-  async call<T>(work: (handle: Handle) => Promise<T>): Promise<T> {
+  /** From now on these calls do not start. The next request undoes the latest call if it is one of them. */
+  abandon(numbers: readonly number[]): void {
+    this.#abandoned ??= new Set();
+    for (const number of numbers) this.#abandoned.add(number);
+  }
+
+  /** Returns those of the abandoned calls that leave nothing in the branch. Call it after the request that named them. */
+  undone(numbers: readonly number[]): readonly number[] {
+    return numbers.filter((number) => this.#abandoned?.has(number) === true && !this.#kept.includes(number));
+  }
+
+  async call<T>(number: number, work: (handle: Handle) => Promise<T>): Promise<T> {
+    if (this.#abandoned?.has(number) === true) throw callAbandoned(this.#options.transaction, number);
+    await this.#settleLatest();
     if (this.#refusal !== null) throw this.#refusal;
     const isAtomic = this.#options.atomicCalls === true;
     const savepoint = isAtomic ? await this.#branch.savepoint?.() : undefined;
     try {
       const result = await work((savepoint ?? this.#branch).handle);
       await savepoint?.release();
+      this.#kept.push(number);
+      this.#latest = { number, savepoint };
       return result;
     } catch (thrown) {
       const error = deadlockIn(thrown, this.#options.transaction) ?? thrown;
@@ -51,6 +73,7 @@ export class ServiceBranch<Handle> {
   }
 
   async prepare(call: CallOptions): Promise<PreparedVote> {
+    await this.#settleLatest();
     await this.#admitCommit(call);
     return await this.#branch.prepare(call);
   }
@@ -60,6 +83,7 @@ export class ServiceBranch<Handle> {
    * A vote needs no such check, because only the coordinator's decision commits it.
    */
   async commitAlone(call: CallOptions): Promise<void> {
+    await this.#settleLatest();
     const remainingMs = Math.ceil(this.#options.deadline - performance.now());
     if (remainingMs <= 0) this.#refusal ??= commitTooLate(this.#options.transaction, -remainingMs);
     await this.#admitCommit(call);
@@ -68,7 +92,26 @@ export class ServiceBranch<Handle> {
   }
 
   rollback(call: CallOptions): Promise<void> {
+    this.#latest = null;
     return this.#branch.rollback(call);
+  }
+
+  /**
+   * Undoes the latest call if it is abandoned, and otherwise keeps it for good. A call that cannot be undone whole is kept
+   * too, and the coordinator warns of it. Only an undo that fails midway prevents the commit.
+   */
+  async #settleLatest(): Promise<void> {
+    const latest = this.#latest;
+    this.#latest = null;
+    if (latest === null || this.#abandoned?.has(latest.number) !== true || this.#branch.irreversibleChanges) return;
+    const failure = `the coordinator abandoned call ${latest.number}`;
+    try {
+      if ((await latest.savepoint?.undo?.(UNDO)) === true) this.#kept.pop();
+    } catch (problem) {
+      this.#refusal = callNotUndone(this.#options.transaction, failure, problem);
+    }
+    const { irreversibleChanges } = this.#branch;
+    if (irreversibleChanges) this.#refusal = partiallyCommitted(irreversibleChanges, new Error(failure));
   }
 
   /** Returns null if the call is undone, and otherwise the error for the branch's later requests. */

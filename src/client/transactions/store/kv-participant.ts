@@ -67,6 +67,10 @@ export function kvParticipant<In, Out>(
             handle: new TransactionKv(Promise.resolve(branch), kv.scope, ownCalls, options),
             release: async () => ownCalls.release(),
             rollback: () => ownCalls.drain().then(undo),
+            undo: async () => {
+              undo();
+              return true;
+            },
           };
         },
       };

@@ -1,0 +1,192 @@
+/** Calls that fail at the coordinator without a response, and that may still run in the service. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { MemoryServer } from "../../src/client/connection/testing/memory-server.ts";
+import { MemoryStore } from "../../src/client/connection/testing/memory-store.ts";
+import { Signatures } from "../../src/client/transactions/http/signature.ts";
+import { httpParticipant, kvParticipant, participantHandler, Quorate } from "../../src/core.ts";
+import { nodeClock } from "../../src/shared/node/clock.ts";
+import { nodeRandom } from "../../src/shared/node/random.ts";
+
+const secret = "correct horse battery staple";
+const WARNING = "QUORATE_ABANDONED_CALL";
+const open = () =>
+  new Quorate(new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() }));
+
+function setUp(t, { savepoint = (own) => own, ...options } = {}) {
+  const warn = t.mock.method(process, "emitWarning", () => undefined);
+  const [q, store] = [open(), open()];
+  const own = kvParticipant("wallet", store.kv);
+  const begin = async (...args) => {
+    const branch = await own.begin(...args);
+    return { ...branch, savepoint: async () => savepoint(await branch.savepoint()) };
+  };
+  const ran = [];
+  const link = { during: async () => undefined, intercept: null, bodies: [] };
+  const handler = participantHandler(
+    { ...own, begin },
+    {
+      secret,
+      atomicCalls: true,
+      async work(keys, { path, body }) {
+        ran.push(path);
+        await keys.put(path, "paid");
+        await link.during(path);
+        if (path === "refused") throw new Error("not enough money");
+        return body;
+      },
+      ...options,
+    },
+  );
+  t.after(async () => {
+    await q.close();
+    await handler.close();
+    await store.close();
+  });
+  const fetch = (url, init) => {
+    const { intercept } = link;
+    const deliver = () => handler(new Request(url, init));
+    link.bodies.push(JSON.parse(Buffer.from(init.body).toString()));
+    if (intercept === null || !url.endsWith("/call")) return deliver();
+    link.intercept = null;
+    return intercept(deliver);
+  };
+  const service = httpParticipant("wallet", "http://wallet", { secret, fetch, maxBytes: options.maxBytes });
+  /** Makes a call, and cancels it once `network` has finished with its request. */
+  async function abandon(tx, path, network = (deliver) => deliver()) {
+    const stop = new AbortController();
+    link.intercept = async (deliver) => {
+      await network(deliver);
+      stop.abort(new Error("gave up"));
+      throw stop.signal.reason;
+    };
+    await assert.rejects(tx.on(service).call(path, null, { signal: stop.signal }), /gave up/);
+  }
+  return {
+    q,
+    service,
+    handler,
+    link,
+    ran,
+    abandon,
+    warnings: () => warn.mock.calls.map((call) => call.arguments[1].code),
+    stored: async () =>
+      (await Array.fromAsync(store.kv.range({}))).map(({ key }) => key).filter((key) => !key.startsWith("txn/")),
+  };
+}
+
+for (const commit of ["alone", "2pc", "3pc"]) {
+  test(`a call whose response is lost is undone by the next call, and by the commit (${commit})`, async (t) => {
+    const { q, service, abandon, stored, warnings } = setUp(t);
+    await q.transaction(
+      async (tx) => {
+        if (commit !== "alone") await tx.on(q.kv).put("order", "invoice");
+        await tx.on(service).call("a");
+        await abandon(tx, "b");
+        await abandon(tx, "c");
+        await assert.rejects(tx.on(service).call("refused"), { code: "REFUSED" });
+        await tx.on(service).call("d");
+        await abandon(tx, "refused");
+        await abandon(tx, "e");
+      },
+      { protocol: commit === "3pc" ? "3pc" : "2pc" },
+    );
+    assert.deepEqual([await stored(), warnings()], [["a", "d"], []]);
+  });
+}
+
+test("a call that arrives late never runs, and a late copy of a request undoes nothing else", async (t) => {
+  const { q, service, abandon, stored, warnings, ran } = setUp(t);
+  await q.transaction(async (tx) => {
+    const held = [];
+    await abandon(tx, "a", (deliver) => (held.push(deliver), deliver()));
+    await abandon(tx, "b", (deliver) => held.push(deliver));
+    await tx.on(service).call("c");
+    assert.deepEqual([(await held[0]()).status, (await (await held[1]()).json()).code], [200, "ABORTED"]);
+  });
+  assert.deepEqual([ran, await stored(), warnings()], [["a", "c"], ["c"], []]);
+});
+
+test("the commit waits for an abandoned call that is still running", async (t) => {
+  const { q, link, abandon, stored, warnings } = setUp(t);
+  const [running, finish] = [Promise.withResolvers(), Promise.withResolvers()];
+  link.during = () => (running.resolve(), finish.promise);
+  await q.transaction(async (tx) => {
+    await abandon(tx, "a", (deliver) => (void deliver(), running.promise));
+    setTimeout(finish.resolve, 20);
+  });
+  assert.deepEqual([await stored(), warnings()], [[], []]);
+});
+
+test("a call that another has followed stays, and the coordinator warns at most once a minute", async (t) => {
+  const { q, service, abandon, stored, warnings } = setUp(t);
+  const overlap = (tx) => abandon(tx, "a", (deliver) => deliver().then(() => tx.on(service).call("b")));
+  await assert.rejects(q.transaction((tx) => overlap(tx).then(() => Promise.reject(new Error("abort")))));
+  assert.deepEqual(warnings(), []);
+  await q.transaction((tx) => overlap(tx).then(() => tx.on(service).call("c")));
+  await q.transaction(overlap);
+  assert.deepEqual([await stored(), warnings()], [["a", "b", "c"], [WARNING]]);
+});
+
+for (const [title, options] of Object.entries({
+  "without atomicCalls": { atomicCalls: false },
+  "without the method undo": { savepoint: (own) => ({ ...own, undo: undefined }) },
+  "if undo declines": { savepoint: (own) => ({ ...own, undo: async () => false }) },
+})) {
+  test(`${title}, an abandoned call commits with a warning`, async (t) => {
+    const { q, link, abandon, stored, warnings } = setUp(t, options);
+    await q.transaction((tx) => abandon(tx, "a"));
+    assert.deepEqual([await stored(), warnings()], [["a"], [WARNING]]);
+    assert.equal("abandonedCalls" in link.bodies.at(-1), options.atomicCalls !== false);
+  });
+}
+
+test("a call that was refused or never sent is not abandoned", async (t) => {
+  const { q, service, warnings } = setUp(t, { atomicCalls: false });
+  await q.transaction(async (tx) => {
+    await assert.rejects(tx.on(service).call("refused"));
+    await assert.rejects(tx.on(service).call("a", null, { signal: AbortSignal.abort() }));
+    await assert.rejects(tx.on(service).call("b", "x".repeat(2 ** 20)));
+  });
+  assert.deepEqual(warnings(), []);
+});
+
+test("after an undo that fails, the branch can only abort", async (t) => {
+  const undo = () => Promise.reject(new Error("disk failure"));
+  const { q, abandon, stored, warnings } = setUp(t, { savepoint: (own) => ({ ...own, undo }) });
+  const running = q.transaction((tx) => abandon(tx, "a"));
+  await assert.rejects(running, { code: "TRANSACTION_ABORTED", message: /could not be undone \(disk failure\)/ });
+  assert.deepEqual([await stored(), warnings()], [[], []]);
+});
+
+test("a request names at most 100 calls, which count toward no size limit", async (t) => {
+  const { q, service, link, abandon, warnings } = setUp(t, { maxBytes: 100 });
+  await q.transaction(async (tx) => {
+    for (let n = 0; n < 101; n++) await abandon(tx, "a", () => undefined);
+    const fitting = "x".repeat(100 - '{"path":"b","body":""}'.length);
+    assert.equal(await tx.on(service).call("b", fitting), fitting);
+    assert.equal(link.bodies.at(-1).abandonedCalls.length, 100);
+  });
+  assert.deepEqual([link.bodies.at(-1).abandonedCalls, warnings()], [undefined, [WARNING]]);
+});
+
+test("a service rejects an invalid list, and gives other fields none of its space", async (t) => {
+  const { handler } = setUp(t, { maxBytes: 1_000 });
+  async function send(fields) {
+    const [path, idempotencyKey, timestamp] = ["/branches/t/prepare", "t/prepare", Date.now()];
+    const body = Buffer.from(JSON.stringify(fields));
+    const signed = { audience: "wallet", path, timestamp, idempotencyKey, body };
+    const { keyId, hex } = await new Signatures(secret).signRequest(signed);
+    const headers = {
+      "quorate-timestamp": String(timestamp),
+      "quorate-idempotency-key": idempotencyKey,
+      "quorate-key": keyId,
+      "quorate-signature": hex,
+    };
+    return (await handler(new Request(`http://wallet${path}`, { method: "POST", headers, body }))).status;
+  }
+  for (const abandonedCalls of [null, 1, ["1"], [0], [1.5], [1e9], Array(101).fill(1)])
+    assert.equal(await send({ abandonedCalls }), 400);
+  assert.equal(await send({ abandonedCalls: [1] }), 409);
+  assert.equal(await send({ abandonedCalls: [1], other: "x".repeat(1_100) }), 413);
+});

@@ -1,0 +1,98 @@
+/** A call whose response is lost is undone by its savepoint, on real databases. */
+import assert from "node:assert/strict";
+import { after, before, beforeEach, describe, test } from "node:test";
+import { httpParticipant, participantHandler } from "../../../src/index.ts";
+import { missing } from "../../support/programs.ts";
+import { KINDS } from "../participants/accounts.ts";
+
+const secret = "correct horse battery staple";
+const CALL = { timeoutMs: 120_000 };
+const add = (id, amount) => `UPDATE accounts SET balance = balance + ${amount} WHERE id = ${id}`;
+
+for (const kind of KINDS) {
+  describe(kind.name, { skip: missing(kind.program), timeout: 900_000 }, () => {
+    let database, participant, handler;
+    let branches = 0;
+
+    before(async () => {
+      database = await kind.start();
+      participant = database.participant();
+      async function work(sql, { body }) {
+        for (const statement of body) await sql.query(statement);
+      }
+      handler = participantHandler(participant, { secret, atomicCalls: true, work });
+    });
+    beforeEach(() => database.query("UPDATE accounts SET balance = 100"));
+    after(async () => {
+      await handler?.close();
+      await participant?.close();
+      await database?.stop();
+    });
+
+    async function begin(t) {
+      const warn = t.mock.method(process, "emitWarning", () => undefined);
+      const fetch = async (url, init) => {
+        const response = await handler(new Request(url, init));
+        return Buffer.from(init.body).includes('"lose"') ? new Response("", { status: 400 }) : response;
+      };
+      const service = httpParticipant("accounts", "http://a", { secret, fetch, ...CALL, attemptTimeoutMs: 120_000 });
+      const name = `quorate-${++branches}`;
+      const branch = await service.begin(name, CALL);
+      return {
+        run: (...statements) => branch.handle.call("run", statements),
+        lose: (...statements) => assert.rejects(branch.handle.call("lose", statements)),
+        commit: async () => (await branch.prepare(CALL)) === "yes" && (await service.commit(name, CALL)),
+        commitAlone: () => branch.commitAlone(CALL),
+        warnings: () => warn.mock.calls.map((call) => call.arguments[1].code),
+      };
+    }
+    const balances = async () =>
+      (await database.query("SELECT balance FROM accounts ORDER BY id")).map((row) => row.balance);
+
+    for (const end of ["commit", "commitAlone"]) {
+      test(`${end} keeps only the calls that the coordinator saw succeed`, async (t) => {
+        const branch = await begin(t);
+        await branch.lose("SET TRANSACTION ISOLATION LEVEL SERIALIZABLE", add(1, 1));
+        await branch.run(add(1, 2));
+        await branch.lose();
+        await branch.lose("SELECT * FROM accounts");
+        await branch.lose(add(2, 4), "SAVEPOINT own", add(3, 4));
+        await branch.lose(add(2, 8), "INSERT INTO accounts VALUES (1, 0)");
+        await branch.run(add(4, 16));
+        await branch.lose(add(4, 32));
+        await branch[end]();
+        assert.deepEqual([await balances(), branch.warnings()], [[102, 100, 100, 116], []]);
+      });
+    }
+
+    if (kind.name !== "MariaDB") return;
+    test("an abandoned read of a table without savepoints does not prevent the commit", async (t) => {
+      await database.query("CREATE TABLE rates (id INT) ENGINE=Aria");
+      const branch = await begin(t);
+      await branch.run(add(1, 1));
+      await branch.lose("SELECT * FROM rates");
+      await branch.run("SELECT * FROM rates");
+      await branch.lose("SELECT * FROM accounts");
+      await branch.commit();
+      assert.deepEqual(await balances(), [101, 100, 100, 100]);
+    });
+
+    test("a call that wrote to a non-transactional table stays whole, with a warning", async (t) => {
+      await database.query("CREATE TABLE log (id INT) ENGINE=MyISAM");
+      await database.query("CREATE TRIGGER logged AFTER INSERT ON accounts FOR EACH ROW INSERT INTO log VALUES (1)");
+      // The participant caches what it knows of the tables.
+      await handler.close();
+      await participant.close();
+      participant = database.participant();
+      handler = participantHandler(participant, {
+        secret,
+        atomicCalls: true,
+        work: (sql, { body }) => sql.query(body[0]),
+      });
+      const branch = await begin(t);
+      await branch.lose("INSERT INTO accounts VALUES (5, 0)");
+      await branch.commit();
+      assert.deepEqual([await balances(), branch.warnings()], [[100, 100, 100, 100, 0], ["QUORATE_ABANDONED_CALL"]]);
+    });
+  });
+}
