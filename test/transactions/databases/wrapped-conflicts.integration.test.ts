@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, before, beforeEach, describe, test } from "node:test";
+import { callbackify } from "node:util";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { GrpcStatus, hasCode, httpParticipant, participantHandler, Quorate, QuorateError } from "../../../src/index.ts";
@@ -28,7 +29,7 @@ const ADAPTERS = {
   Kysely({ query }, isPostgres) {
     const { Kysely, MysqlDialect, PostgresDialect, sql } = load("kysely");
     const release = () => undefined;
-    const withCallback = (text, values, done) => query(text, values).then(([result]) => done(null, result), done);
+    const withCallback = callbackify(async (text, values) => (await query(text, values))[0]);
     const dialect = isPostgres
       ? new PostgresDialect({ pool: { connect: async () => ({ query, release }) } })
       : new MysqlDialect({ pool: { getConnection: (use) => use(null, { query: withCallback, release }) } });
@@ -111,7 +112,7 @@ for (const kind of KINDS) {
       for (const [title, convert, code] of [
         ["a QuorateError", (cause) => new QuorateError("BUSY", GrpcStatus.aborted, "busy", { cause }), "BUSY"],
         ["an error without the cause", () => new Error("busy"), plain],
-      ]) {
+      ] as const) {
         test(`a deadlock that is turned into ${title} is not retried, ${way}`, async (t) => {
           const connect = (handle) => (text) => handle.query(text).catch((cause) => Promise.reject(convert(cause)));
           const { runs, error } = await deadlock(t, way, connect, 9);
