@@ -1,6 +1,9 @@
 /** What one instance of the application does with each library. A process loads only the library that it measures. */
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
+import { join } from "node:path";
+import { pathToFileURL } from "node:url";
+import type { Quorate } from "../../src/index.ts";
 import { type Payload, TEXT } from "../work/subject.ts";
 
 const CONCURRENCY = 10;
@@ -8,25 +11,113 @@ const CONCURRENCY = 10;
 /** Submits a task whose result is `n`, and waits for that result. */
 export type Run = (n: number) => Promise<number>;
 
-export const SUBJECTS = {
-  quorate: { title: "Quorate", start: (url: string): Promise<Run> => quorate(url, false) },
-  eager: { title: "Quorate with `eagerStart`", start: (url: string): Promise<Run> => quorate(url, true) },
-  graphile: { title: "graphile-worker", start: (url: string): Promise<Run> => graphile(url, "graphileWorker") },
-  batched: {
-    title: "graphile-worker, batched",
-    start: (url: string): Promise<Run> => graphile(url, "graphileBatched"),
+/** The two halves of an application whose producers await no result. An instance uses one of them. */
+export interface Halves {
+  submit(n: number): Promise<unknown>;
+  work(handle: (n: number) => void): Promise<unknown>;
+}
+
+export interface Setup {
+  readonly url: string;
+  /** The checkout of Quorate to load. */
+  readonly checkout: string;
+}
+
+/** The subjects of one load share a table, and their runs alternate. */
+export const LOADS = {
+  postgres: { title: "PostgreSQL", peer: "graphile" },
+  member: { title: "One member", peer: "bullmq" },
+  separate: {
+    title: "PostgreSQL, with separate producers and workers that await no result",
+    peer: "separate-graphile",
   },
-  dbos: { title: "DBOS", start: (url: string): Promise<Run> => dbos(url) },
 } as const;
 
-export type SubjectName = keyof typeof SUBJECTS;
+type Subject = { readonly title: string; readonly isQuorate?: true } & (
+  | { readonly load: "postgres" | "member"; start(setup: Setup): Promise<Run> }
+  | { readonly load: "separate"; start(setup: Setup): Promise<Halves> }
+);
 
-async function quorate(url: string, eagerStart: boolean): Promise<Run> {
-  const { connect } = await import("../../src/client/backends/postgres/index.ts");
-  const q = await connect(url, { defaults: "0.8", connectTimeoutMs: 60_000, timeoutMs: 60_000 });
-  const type = q.tasks.define("order", ({ n }: Payload) => n);
+const TABLE = {
+  quorate: { load: "postgres", title: "Quorate", isQuorate: true, start: (setup) => quorate(setup, false) },
+  eager: {
+    load: "postgres",
+    title: "Quorate with `eagerStart`",
+    isQuorate: true,
+    start: (setup) => quorate(setup, true),
+  },
+  graphile: { load: "postgres", title: "graphile-worker", start: ({ url }) => graphile(url, "graphileWorker") },
+  batched: {
+    load: "postgres",
+    title: "graphile-worker, batched",
+    start: ({ url }) => graphile(url, "graphileBatched"),
+  },
+  dbos: { load: "postgres", title: "DBOS", start: ({ url }) => dbos(url) },
+  "member-eager": {
+    load: "member",
+    title: "Quorate with `eagerStart`",
+    isQuorate: true,
+    start: (setup) => quorate(setup, true),
+  },
+  bullmq: { load: "member", title: "BullMQ", start: ({ url }) => bullMq(url) },
+  separate: { load: "separate", title: "Quorate", isQuorate: true, start: quorateHalves },
+  "separate-graphile": { load: "separate", title: "graphile-worker", start: ({ url }) => graphileHalves(url) },
+} as const satisfies Record<string, Subject>;
+
+export type SubjectName = keyof typeof TABLE;
+export const SUBJECTS: Readonly<Record<SubjectName, Subject>> = TABLE;
+
+async function connect({ url, checkout }: Setup): Promise<Quorate> {
+  const entry = url.startsWith("postgres") ? "client/backends/postgres/index.ts" : "index.ts";
+  const library = (await import(pathToFileURL(join(checkout, "src", entry)).href)) as {
+    connect(url: string, options: object): Promise<Quorate>;
+  };
+  return await library.connect(url, { defaults: "0.8", connectTimeoutMs: 60_000, timeoutMs: 60_000 });
+}
+
+async function quorate(setup: Setup, eagerStart: boolean): Promise<Run> {
+  const type = (await connect(setup)).tasks.define("order", ({ n }: Payload) => n);
   type.start({ concurrency: CONCURRENCY, eagerStart });
   return async (n) => await (await type.submit({ n, text: TEXT })).result();
+}
+
+async function quorateHalves(setup: Setup): Promise<Halves> {
+  const type = (await connect(setup)).tasks.type<Payload, void>("order");
+  return {
+    submit: (n) => type.submit({ n, text: TEXT }),
+    work: async (handle) => type.work(({ n }) => handle(n), { concurrency: CONCURRENCY }),
+  };
+}
+
+async function graphileHalves(url: string): Promise<Halves> {
+  const client = await (await import("../postgres/subjects.ts")).graphileWorker.connect(url);
+  return {
+    submit: (n) => client.submit({ n, text: TEXT }),
+    work: (handle) => client.work(CONCURRENCY, async ({ n }) => handle(n)),
+  };
+}
+
+interface BullMq {
+  readonly Queue: new (
+    name: string,
+    options: object,
+  ) => { add(name: string, data: Payload): Promise<{ waitUntilFinished(events: unknown): Promise<number> }> };
+  readonly QueueEvents: new (name: string, options: object) => { waitUntilReady(): Promise<unknown> };
+  readonly Worker: new (
+    name: string,
+    handle: (job: { data: Payload }) => Promise<number>,
+    options: object,
+  ) => { waitUntilReady(): Promise<unknown> };
+}
+
+async function bullMq(url: string): Promise<Run> {
+  const library: string = "bullmq";
+  const { Queue, QueueEvents, Worker } = (await import(library)) as BullMq;
+  const options = { connection: { host: "127.0.0.1", port: Number(new URL(url).port) } };
+  const [queue, events] = [new Queue("order", options), new QueueEvents("order", options)];
+  const worker = new Worker("order", async ({ data }) => data.n, { ...options, concurrency: CONCURRENCY });
+  await Promise.all([events.waitUntilReady(), worker.waitUntilReady()]);
+  return async (n) => await (await queue.add("order", { n, text: TEXT })).waitUntilFinished(events);
 }
 
 /** graphile-worker has no results, so the handler sends a datagram to the caller's instance, at no cost to the database. */
