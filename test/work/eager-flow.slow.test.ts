@@ -101,6 +101,15 @@ describe("concurrent submissions", () => {
     assert.deepEqual(world.summary(), [0, 1, 5]);
   });
 
+  test("go through the queue if there are more than 32, which it takes in fewer writes", async () => {
+    for (const count of [32, 33]) {
+      const world = new World();
+      const priorities = Array.from({ length: count }, () => 5);
+      await submitAtOnce(world, (await world.instance(100, never)).type, priorities);
+      assert.deepEqual(world.summary(), count === 32 ? priorities.map(() => "5 eager") : priorities);
+    }
+  });
+
   test("do not count on the handler of a task that is about to start", async () => {
     const world = new World();
     const { type } = await world.instance(2, never);

@@ -74,6 +74,11 @@ interface ClaimTerms {
 }
 
 const RETRY_MS = 1_000;
+/**
+ * A transaction holds one eager start for each partition, because it may put a wake-up key only once. If the sends in
+ * progress need more transactions than this, the queue costs less.
+ */
+const MAX_TRANSACTIONS = 2;
 
 const consumers = new SharedState<Set<EagerConsumer>>();
 
@@ -111,6 +116,7 @@ export class EagerConsumer {
     onClaim: (claim: Claim) => void,
     otherSends: number,
   ): Promise<WriteResult> | null {
+    if (otherSends >= MAX_TRANSACTIONS * this.#options.layout.partitions) return null;
     const operations = [firstCountOp(this.#options.layout.attempts(messageIdOf(message.key)), true)];
     const count = { prior: null, startsAtOnce: true };
     const terms: ClaimTerms = { compare: [], operations, count, onClaim: (claim) => onClaim(claim) };
