@@ -38,7 +38,12 @@ type Subject = { readonly title: string; readonly isQuorate?: true } & (
   | { readonly load: "separate"; start(setup: Setup): Promise<Halves> }
 );
 
-const TABLE = {
+export type SubjectName =
+  | ("quorate" | "eager" | "graphile" | "batched" | "dbos")
+  | ("member-eager" | "bullmq")
+  | ("separate" | "separate-graphile");
+
+export const SUBJECTS: Readonly<Record<SubjectName, Subject>> = {
   quorate: { load: "postgres", title: "Quorate", isQuorate: true, start: (setup) => quorate(setup, false) },
   eager: {
     load: "postgres",
@@ -62,10 +67,7 @@ const TABLE = {
   bullmq: { load: "member", title: "BullMQ", start: ({ url }) => bullMq(url) },
   separate: { load: "separate", title: "Quorate", isQuorate: true, start: quorateHalves },
   "separate-graphile": { load: "separate", title: "graphile-worker", start: ({ url }) => graphileHalves(url) },
-} as const satisfies Record<string, Subject>;
-
-export type SubjectName = keyof typeof TABLE;
-export const SUBJECTS: Readonly<Record<SubjectName, Subject>> = TABLE;
+};
 
 async function connect({ url, checkout }: Setup): Promise<Quorate> {
   const entry = url.startsWith("postgres") ? "client/backends/postgres/index.ts" : "index.ts";
