@@ -175,7 +175,7 @@ export class ExactlyOnceWriter {
           throw error;
         }
         if (hasCode(error, "OUTCOME_UNKNOWN")) {
-          const revision = await this.#resolveOutcome(error, marker, before, ctx);
+          const revision = await this.#resolveOutcome(error, marker, before, generationRevision, ctx);
           if (revision !== null) return { applied: true, revision, responses: null };
           const noSpace = noSpaceOf(error);
           if (noSpace !== null) throw noSpace;
@@ -189,17 +189,24 @@ export class ExactlyOnceWriter {
 
   /**
    * Resolves an unknown outcome. Returns the transaction's revision, or null if it was not applied and never will be.
+   * @param generation the revision of the generation key that the transaction compares
    * @throws QuorateError the reason for the session's end; `OUTCOME_UNKNOWN` if the store rejects the calls that
    * resolve it
    */
-  async #resolveOutcome(cause: unknown, marker: Mark, before: number, ctx: OperationContext): Promise<number | null> {
+  async #resolveOutcome(
+    cause: unknown,
+    marker: Mark,
+    before: number,
+    generation: number,
+    ctx: OperationContext,
+  ): Promise<number | null> {
     const backoff = new Backoff(this.#session.store.random);
     // A transaction that received a NOSPACE response is no longer in flight, so the generation key need not be written
     // to block it.
     const hasResponse = noSpaceOf(cause) !== null;
     try {
       for (;;) {
-        const isFinal = hasResponse || (await this.#tryAdvanceGeneration());
+        const isFinal = hasResponse || (await this.#tryAdvanceGeneration(generation));
         const kv = await this.#read(marker.key);
         if (this.#isOwnMarker(kv, marker, before)) return kv.modRevision;
         if (isFinal) break;
@@ -219,9 +226,11 @@ export class ExactlyOnceWriter {
    * Writes the generation key, so that no transaction in flight can be applied. Returns false if the store is out of
    * space.
    */
-  async #tryAdvanceGeneration(): Promise<boolean> {
+  async #tryAdvanceGeneration(generation: number): Promise<boolean> {
     try {
       await this.#advanceGeneration();
+      // A shared write may be the one that created `generation`, if its response was slow. The next one starts later.
+      if (this.#generationRevision <= generation) await this.#advanceGeneration();
       return true;
     } catch (error) {
       if (noSpaceOf(error) === null) throw error;

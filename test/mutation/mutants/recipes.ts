@@ -188,7 +188,7 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: exactlyOnceWriter,
-        text: "const isFinal = hasResponse || (await this.#tryAdvanceGeneration());",
+        text: "const isFinal = hasResponse || (await this.#tryAdvanceGeneration(generation));",
         replacement: "const isFinal = true;",
       },
     ],
