@@ -14,6 +14,7 @@ const programs = [
   "million",
   "overload",
   "postgres",
+  "few-connections",
   "steps",
   "workflows",
   "scale-out",
