@@ -12,7 +12,11 @@ test("a write of the generation key that preceded a transaction does not count a
   const [put, txn] = [store.put.bind(store), store.txn.bind(store)];
   const sleep = (ms: number) => new Promise<void>((resolve) => store.clock.after(ms, resolve));
   // The generation key is written at once, but the response is slow.
-  store.put = (request, options) => put(request, options).finally(() => sleep(1_000));
+  store.put = async (request, options) => {
+    const reply = await put(request, options);
+    await sleep(1_000);
+    return reply;
+  };
   const attempts = { first: 0, second: 0 };
   store.txn = async (request, options) => {
     const { key } = request.success.at(-1).request;

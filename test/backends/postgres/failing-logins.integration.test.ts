@@ -65,7 +65,7 @@ describe("failing logins", { skip: missingPostgres(), timeout: SEEDS * 400_000 }
       const insert = (client, kind: string, id: string) =>
         client.query(`INSERT INTO ${table} VALUES ($1, $2)`, [kind, id]);
       const effects = async (kind: string) =>
-        (await pool.query(`SELECT id FROM ${table} WHERE kind = $1`, [kind])).rows.map(({ id }) => id).sort();
+        (await pool.query(`SELECT id FROM ${table} WHERE kind = $1`, [kind])).rows.map(({ id }) => String(id)).sort();
       const transfer = (q, databases, id: string) =>
         q.transaction(
           async (tx) => {
@@ -139,7 +139,7 @@ describe("failing logins", { skip: missingPostgres(), timeout: SEEDS * 400_000 }
       const orphan = transfer(crashing, unreachable, "orphan").catch(() => undefined);
       await once(decided, "commit");
 
-      const [submitted, committed, aborted] = [[], ["orphan"], []];
+      const [submitted, committed, aborted] = [[] as string[], ["orphan"], []];
       let isLoading = true;
       const load = instances.flatMap(({ q, type, databases }, at) => {
         const repeat = async (step) => {
@@ -173,7 +173,7 @@ describe("failing logins", { skip: missingPostgres(), timeout: SEEDS * 400_000 }
         const fences = list.toSorted((a, b) => a.revision - b.revision).map(({ fence }) => fence);
         assert.ok(
           fences.every((fence, at) => fence >= (fences[at - 1] ?? 0)),
-          `${role}: ${fences}`,
+          `${role}: ${fences.join()}`,
         );
       }
       await until("each task has run once", async () => assert.deepEqual(await effects("task"), submitted.toSorted()));
