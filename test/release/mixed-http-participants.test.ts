@@ -1,0 +1,44 @@
+/** Coordinators and services of 0.9 work with current ones over real sockets, in both directions. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { createServer } from "node:http";
+import { test } from "node:test";
+import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
+import * as current from "../../src/core.ts";
+import { nodeClock } from "../../src/shared/node/clock.ts";
+import { checkOut, importEntryPoint, missingHistory, V0_9 } from "./releases.ts";
+
+const [RELEASE] = V0_9;
+const secret = "a secret with ü, € and 😀";
+const CALL = { timeoutMs: 30_000 };
+
+for (const side of ["coordinator", "service"]) {
+  test(`a ${side} of 0.9 commits with a current peer`, { skip: missingHistory(RELEASE) }, async (t) => {
+    const old = await importEntryPoint<typeof current>(checkOut(RELEASE, ["src", "package.json"]), "./core");
+    const { coordinator, service } = { coordinator: current, service: current, [side]: old };
+    const database = new MemoryDatabase("bank");
+    const handler = service.participantHandler(new MemoryParticipant(database, nodeClock), {
+      secret,
+      work: async (handle, { path, body }) => {
+        await handle.set(path, String(body));
+        return body;
+      },
+    });
+    const server = createServer(service.nodeListener(handler)).listen(0, "127.0.0.1");
+    await once(server, "listening");
+    t.after(() => server.close().closeAllConnections());
+    const url = `http://127.0.0.1:${(server.address() as { port: number }).port}`;
+
+    const bank = coordinator.httpParticipant("bank", url, { secret });
+    const branch = await bank.begin("quorate-1", CALL);
+    // Bodies below and above 64 KiB are hashed by different code.
+    const bodies = { small: "ü€😀", large: "€".repeat(100_000) };
+    for (const [path, body] of Object.entries(bodies)) assert.equal(await branch.handle.call(path, body), body);
+    assert.equal(await branch.prepare(CALL), "yes");
+    await bank.commit("quorate-1", CALL);
+    assert.deepEqual(Object.fromEntries(database.values), bodies);
+
+    const stranger = coordinator.httpParticipant("bank", url, { secret: "another secret, long enough" });
+    await assert.rejects(stranger.begin("quorate-2", CALL), { code: "UNAUTHENTICATED" });
+  });
+}
