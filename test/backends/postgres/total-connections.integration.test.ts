@@ -4,6 +4,7 @@ import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
+import { TASK_INDEX } from "../../../src/client/backends/postgres/sql/v4/task-index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
@@ -109,6 +110,17 @@ describe("maxTotalConnections", { skip: missingPostgres(), timeout: 600_000 }, (
     await Promise.all([blocked, sleep(14_000)]);
     assert.deepEqual([hold.signal.aborted, seen.peak], [false, 2]);
     await eventually("calls work again", () => q.kv.get("a"), { withinMs: 60_000 });
+  });
+
+  test("a pending index gets a warning instead of a connection", async () => {
+    using warnings = warningsWith("QUORATE_POSTGRES");
+    await (await open(server.connectionString, { schema: "pending" })).close();
+    await server.query(`DROP INDEX pending.${TASK_INDEX};
+      COMMENT ON FUNCTION pending.task_id_of_key IS '${TASK_INDEX} is pending'`);
+    const { q, seen } = await counted({ schema: "pending", maxTotalConnections: 2 });
+    await using _ = q;
+    await until(() => assert.match(String(warnings.messages), /maxTotalConnections does not build.*quorate migrate/));
+    assert.equal(seen.peak, 2);
   });
 
   test("a total below two is refused", async () => {
