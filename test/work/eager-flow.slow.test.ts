@@ -261,3 +261,43 @@ describe("during a poll", () => {
     assert.deepEqual(world.summary(), ["orphan eager", "a eager", "b eager", "orphan"]);
   });
 });
+
+describe("while the worker's requests are slow", () => {
+  /** Delays the responses to the worker's scans and claims, but not those to its client's submissions. */
+  function delayFetching(t, { store, sleep }, ms) {
+    const txn = store.txn.bind(store);
+    t.mock.method(store, "txn", async (request, options) => {
+      const reply = await txn(request, options);
+      if (!JSON.stringify(request.success, (_, each) => (typeof each === "bigint" ? 0 : each)).includes("own"))
+        await sleep(ms);
+      return reply;
+    });
+  }
+
+  test("an eager start does not overtake a task whose wake-up it has seen", async (t) => {
+    const world = new World();
+    const [producer, client] = [await world.producer(), await world.instance(5, never)];
+    await world.runUntil(client.type.submit("own first"));
+    delayFetching(t, client, 25);
+    for (const input of ["claimed", "waiting"]) await world.runUntil(producer.type.submit(input));
+    await world.advance(2 * LATENCY_MS);
+    await world.runUntil(client.type.submit("own"));
+    await world.advance(500);
+    assert.deepEqual(world.summary(), ["own first eager", "claimed", "waiting", "own"]);
+  });
+
+  test("nor one that a frozen worker has left for a grace period", async (t) => {
+    const world = new World();
+    // With this weight, it owns nearly every partition.
+    const frozen = await world.instance(1_000);
+    const [producer, client] = [await world.producer(), await world.instance(5, never)];
+    await world.runUntil(client.type.submit("own first"));
+    frozen.process.pause();
+    delayFetching(t, client, 100);
+    await world.runUntil(producer.type.submit("waiting"));
+    await world.advance(40);
+    await world.runUntil(client.type.submit("own"));
+    await world.advance(1_000);
+    assert.deepEqual(world.summary(), ["own first eager", "waiting", "own"]);
+  });
+});
