@@ -3,23 +3,19 @@
  *
  *   npm run bench -- workflows [--subjects member,restate] [--loads five:1,long] [--rounds 3] [--seconds 0.5] [--warm-up 400] [--size 1000] [--tarball FILE] [--against FILE]
  */
-import { spawn } from "node:child_process";
-import { chmodSync, existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { parseArgs } from "node:util";
-import { build } from "esbuild";
 import { POSTGRES } from "../test/support/postgres-server.ts";
 import { missing, versionOf } from "../test/support/programs.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
-import { installPacked } from "./packed.ts";
+import { runInNamespace } from "./namespace.ts";
+import { createProject } from "./project.ts";
 import { CALLERS_FILE, type Load, type Plan, SUBJECTS, type Subject } from "./workflows/plan.ts";
 
 /** Not in bench/package.json, because the server is large and no other benchmark needs it. */
 const RESTATE = ["@restatedev/restate-sdk@1.17.2", `@restatedev/restate-server-linux-${process.arch}@1.8.1`];
-/** PostgreSQL deletes files as it exits, which would interrupt the removal of the project. */
-const SERVER_EXIT_MS = 1_000;
 const NAMES = SUBJECTS.map(({ name }) => name).join(",");
 
 const { values } = parseArgs({
@@ -56,42 +52,17 @@ const missingProgram = servers.has("postgres") && missing(POSTGRES);
 if (missingProgram !== false) exitWithUsageError(missingProgram);
 
 const [project, baseline = project] = await Promise.all([
-  createProject(values.tarball),
-  against === undefined ? undefined : createProject(against),
+  install(values.tarball),
+  against === undefined ? undefined : install(against),
 ]);
 console.log(describeEnvironment() + (servers.has("postgres") ? `, ${versionOf(POSTGRES)}` : ""));
-compareInNamespace({ ...settings, project, baseline });
+const plan: Plan = { ...settings, project, baseline };
+// Restate looks up api.github.com even without telemetry.
+runInNamespace(join(import.meta.dirname, "workflows", "comparison.ts"), plan);
 
-/** Returns a temporary directory with the packages and the bundled callers. */
-async function createProject(tarball: string | undefined): Promise<string> {
-  const directory = mkdtempSync(join(tmpdir(), "quorate-workflows-"));
-  process.on("exit", () => rmSync(directory, { recursive: true, force: true, maxRetries: 5 }));
-  // PostgreSQL may run as another user, and its data is in the project.
-  chmodSync(directory, 0o711);
-  await installPacked(directory, tarball, servers.has("restate") ? RESTATE : []);
-  await build({
-    entryPoints: [join(import.meta.dirname, "workflows", "callers.ts")],
-    outfile: join(directory, CALLERS_FILE),
-    bundle: true,
-    packages: "external",
-    platform: "node",
-    format: "esm",
-    // The repository's tsconfig.json would resolve "quorate" to the sources.
-    tsconfigRaw: {},
-  });
-  return directory;
-}
-
-/** Restate looks up api.github.com even without telemetry, so all subjects run in a namespace with only loopback. */
-function compareInNamespace(plan: Plan): void {
-  const flags = process.getuid?.() === 0 ? ["--net"] : ["--net", "--map-current-user", "--keep-caps"];
-  const command = [process.execPath, join(import.meta.dirname, "workflows", "comparison.ts"), JSON.stringify(plan)];
-  const child = spawn("unshare", [...flags, "sh", "-c", 'ip link set lo up && exec "$@"', "sh", ...command], {
-    stdio: "inherit",
-  });
-  for (const signal of ["SIGINT", "SIGTERM"] as const) process.on(signal, () => child.kill(signal));
-  child.on("error", ({ message }) => exitWithUsageError(`${message}: use Linux with util-linux and iproute2`));
-  child.on("exit", (code) => setTimeout(() => process.exit(code ?? 1), SERVER_EXIT_MS));
+function install(tarball: string | undefined): Promise<string> {
+  const programs = { [CALLERS_FILE]: join(import.meta.dirname, "workflows", "callers.ts") };
+  return createProject(programs, tarball, servers.has("restate") ? RESTATE : []);
 }
 
 function parseSubject(text: string): Subject {
