@@ -1,4 +1,4 @@
-/** Builds the Go programs in tools/etcd. Go's build cache makes a repeated build quick. */
+/** Builds the Go programs in tools/etcd and tools/dtm. Go's build cache makes a repeated build quick. */
 import { join } from "node:path";
 import { output } from "../test/support/programs.ts";
 
@@ -17,6 +17,7 @@ export const ETCD_BENCHMARK: GoProgram = {
   package: "go.etcd.io/etcd/v3/tools/benchmark",
 };
 export const OVERLOAD_GENERATOR: GoProgram = { path: join(TOOLS, "load", "load"), package: "." };
+export const DTM_SERVER: GoProgram = { path: join(TOOLS, "..", "dtm", "dtm"), package: "github.com/dtm-labs/dtm" };
 
 export async function buildGoProgram({ path, package: name }: GoProgram): Promise<void> {
   console.error(`building ${path}`);

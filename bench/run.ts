@@ -30,6 +30,7 @@ const programs = [
   "dashboard",
   "brokers",
   "transactions",
+  "dtm",
   "work-million",
 ];
 
