@@ -1,7 +1,7 @@
 /** The start of the overview: incidents, and what could not be checked. */
 import type { ReactNode } from "react";
 import type { Check, Finding } from "../../src/dashboard/routes/attention.ts";
-import { href, Notice, useSamples } from "../components/index.ts";
+import { href, Notice, Time, useSamples } from "../components/index.ts";
 import { isIncident } from "../incidents.ts";
 import { usePolled } from "../live.ts";
 
@@ -52,9 +52,15 @@ function Incidents({ check, incidents }: { check: Check; incidents: readonly Fin
   if (incidents.length === 0) return null;
   return (
     <Notice tone="bad">
-      {incidents.slice(0, ROWS).map(({ subject, problem, params }) => (
+      {incidents.slice(0, ROWS).map(({ subject, problem, params, firstSeenAt }) => (
         <div key={subject}>
-          <a href={href(check.page, params)}>{subject}</a> {problem}.
+          <a href={href(check.page, params)}>{subject}</a> {problem}.{" "}
+          {firstSeenAt !== undefined && (
+            <span className="muted">
+              First seen at {new Date(firstSeenAt).toTimeString().slice(0, 8)} (<Time ms={firstSeenAt} />
+              ).
+            </span>
+          )}
         </div>
       ))}
       {incidents.length > ROWS && <a href={href(check.page, check.params)}>{incidents.length - ROWS} more</a>}

@@ -59,7 +59,8 @@ export function Participants({
   if (participants.length === 0) return null;
   const notes = [
     participantCount > participants.length && `${participants.length} of ${formatCount(participantCount)}`,
-    unattributed > 0 && `Conflicts, refusals and other aborts that name no participant: ${formatCount(unattributed)}`,
+    unattributed > 0 &&
+      `Aborts that are no participant's failure, such as conflicts and refusals: ${formatCount(unattributed)}`,
   ];
   return (
     <Card title="Participants" actions={<span className="muted">{notes.filter(Boolean).join(". ")}</span>}>
@@ -78,6 +79,12 @@ export function Participants({
             cell: ({ lastFailure }) => lastFailure && <OneLine text={lastFailure.error} />,
           },
           { header: "Last failed", numeric: true, cell: ({ lastFailure }) => <Time ms={lastFailure?.at} /> },
+          { header: "Refusals", numeric: true, cell: ({ refusals }) => <Count value={refusals} /> },
+          {
+            header: "Latest refusal",
+            wide: true,
+            cell: ({ lastRefusal }) => lastRefusal && <OneLine text={lastRefusal.text} />,
+          },
         ]}
       />
     </Card>

@@ -49,7 +49,6 @@ export function UsageStats({
   work: Overview | undefined;
 }): ReactNode {
   const { services, elections, locks, partitions, transactions } = usage;
-  const failing = transactions?.participants.some(({ isFailing }) => isFailing);
   return (
     <Stats>
       {cluster && cluster.database === undefined && <MembersStat cluster={cluster} />}
@@ -82,7 +81,6 @@ export function UsageStats({
           label="Transactions"
           value={formatCount(transactions.committed)}
           hint={`committed in ${formatDuration(transactions.coveredMs)}`}
-          tone={failing ? "bad" : undefined}
         />
       )}
       {work && work.taskTypes > 0 && (
@@ -101,6 +99,7 @@ export function UsageCards({
 }: {
   usage: Usage;
 }): ReactNode {
+  const failing = new Set(transactions?.participants.filter(({ isFailing }) => isFailing).map(({ name }) => name));
   return (
     <>
       {transactions && (
@@ -118,7 +117,15 @@ export function UsageCards({
             section={services}
             columns={[
               { header: "Service", cell: ({ name }) => <a href={href("services", { name })}>{name}</a> },
-              { header: "Health", cell: (row) => <Health {...row} /> },
+              {
+                header: "Health",
+                cell: (row) =>
+                  row.up > 0 && failing.has(row.name) ? (
+                    <Badge tone="bad">Failing transactions</Badge>
+                  ) : (
+                    <Health {...row} />
+                  ),
+              },
               { header: "Up", numeric: true, cell: ({ up, instances }) => `${up} of ${instances}` },
             ]}
           />

@@ -1,4 +1,4 @@
-/** Words the remedies of task errors as the dashboard's buttons. */
+/** Words the remedies of errors for the dashboard's visitors, who have buttons and no options. */
 import type { Remedy, Wording } from "../client/work/tasks/state/advice.ts";
 
 export const BUTTONS: Readonly<Record<Remedy["action"], string>> = {
@@ -19,3 +19,8 @@ export const AS_BUTTONS: Wording = {
     return `"${BUTTONS[remedy.action]}"${step}${page}`;
   },
 };
+
+/** A timeout's remedy is for the author of the call. It does not help an operator whose store or service is down. */
+export function withoutTimeoutAdvice(message: string): string {
+  return message.replace(/: (?:raise|increase) timeoutMs, or retry later/g, "");
+}

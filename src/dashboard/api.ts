@@ -1,6 +1,7 @@
 /** Executes API requests, and handles login, read-only mode, input validation and timeouts. */
 
 import { setMaxListeners } from "node:events";
+import { hasCode } from "../errors.ts";
 import { inBackground } from "../shared/arguments/background.ts";
 import { checkOptions, required, type Spec, STRICT } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
@@ -82,7 +83,12 @@ export class Api {
     const controller = new AbortController();
     const { signal } = controller;
     setMaxListeners(0, signal);
-    const timer = setTimeout(() => controller.abort(new Error(`${name} timed out after ${timeoutMs} ms`)), timeoutMs);
+    let timeout: HttpError | undefined;
+    const timer = setTimeout(() => {
+      const problem = `the store did not respond in ${timeoutMs / 1_000} s: check that it is reachable and has a quorum`;
+      timeout = new HttpError(503, "TIMEOUT", problem);
+      controller.abort(timeout);
+    }, timeoutMs);
     // Only a query is aborted when the browser disconnects. An action continues if the user closes the page.
     const abortQuery = (): void => {
       if (route.kind === "query") controller.abort();
@@ -98,7 +104,7 @@ export class Api {
       });
     } catch (error) {
       if (isUnauthenticated(error)) identity.markRefused();
-      throw error;
+      throw timeout !== undefined && hasCode(error, "ABORTED") ? timeout : error;
     } finally {
       clearTimeout(timer);
       disconnected.removeEventListener("abort", abortQuery);

@@ -2,7 +2,7 @@
 import { messageIn } from "../client/work/tasks/state/advice.ts";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
 import type { Chunks, Reply, ServedRequest } from "../shared/node/http-adapter.ts";
-import { AS_BUTTONS } from "./advice.ts";
+import { AS_BUTTONS, withoutTimeoutAdvice } from "./advice.ts";
 
 export interface Incoming extends ServedRequest {
   /** The path below the base path, without a leading slash. */
@@ -73,7 +73,11 @@ export function errorReply(error: unknown, headers?: Reply["headers"]): Reply {
 function asHttpError(error: unknown): HttpError {
   if (error instanceof HttpError) return error;
   if (error instanceof QuorateError)
-    return new HttpError(HTTP_STATUS[error.status] ?? 500, error.code, messageIn(AS_BUTTONS, error));
+    return new HttpError(
+      HTTP_STATUS[error.status] ?? 500,
+      error.code,
+      withoutTimeoutAdvice(messageIn(AS_BUTTONS, error)),
+    );
   return new HttpError(500, "INTERNAL", isError(error) ? error.message : String(error));
 }
 

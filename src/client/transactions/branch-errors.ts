@@ -7,10 +7,23 @@ import { isError, QuorateError } from "../../errors.ts";
 import type { TransactionName } from "./participant.ts";
 
 /**
- * `deadlock` includes serialization failures. It excludes a lock that was refused or not granted in time, because
- * applications wrap that conflict on purpose.
+ * - `deadlock` includes serialization failures. It excludes a lock that was refused or not granted in time, because
+ *   applications wrap that conflict on purpose.
+ * - `failure` needs an operator, as a read-only database or a missing column does. It does not depend on the request's data.
  */
-export type BranchErrorKind = "deadlock";
+export type BranchErrorKind = "deadlock" | "failure";
+
+/** The texts of a service's error response. */
+export interface ServiceError {
+  readonly message: string;
+  /** Set if a `failure` of the service's database has caused the error. */
+  readonly databaseError: string | undefined;
+}
+
+/** By the error that the coordinator has thrown for the response. */
+export const serviceErrors: WeakMap<Error, ServiceError> = new WeakMap();
+
+const MAX_TEXT = 200;
 
 /** Bounds the search through an error's causes, which may form a cycle. */
 const MAX_CAUSES = 32;
@@ -25,6 +38,17 @@ export function markBranchError(error: Error, transaction: TransactionName, kind
 export function deadlockIn(error: unknown, transaction: TransactionName): Error | undefined {
   const first = causesOf(error).find((cause) => cause instanceof QuorateError);
   return first !== undefined && isMarked(first, transaction, "deadlock") ? first : undefined;
+}
+
+/** Returns the text of the `failure` of this transaction's database, if `error` is or wraps one. */
+export function databaseErrorIn(error: unknown, transaction: TransactionName): string | undefined {
+  const failure = causesOf(error).find((cause) => isMarked(cause, transaction, "failure"));
+  return failure && excerpt(failure.message);
+}
+
+/** Shortens an error's text for the audit log. */
+export function excerpt(text: string): string {
+  return text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT - 1)}…` : text;
 }
 
 /** Returns the error and its causes. */

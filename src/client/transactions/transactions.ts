@@ -16,7 +16,6 @@
  *        └─ http/ saga/ tcc/   services
  */
 
-import { isError } from "../../errors.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import type { DefaultsVersion } from "../../shared/arguments/defaults.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -40,7 +39,7 @@ import {
   type TransactionView,
 } from "./coordinator/operations.ts";
 import { OutcomeLog } from "./coordinator/outcome-log.ts";
-import { ParticipantWaits } from "./coordinator/participant-waits.ts";
+import { type Explanation, ParticipantWaits } from "./coordinator/participant-waits.ts";
 import { type Recovered, Recovery } from "./coordinator/recovery.ts";
 import { Slots } from "./coordinator/slots.ts";
 import type { CommitResult } from "./coordinator/two-phase-run.ts";
@@ -374,14 +373,8 @@ export class Transactions implements AsyncDisposable {
       decided.outcome === "aborted" && rejection !== null ? { ...decided, cause: rejection.error } : decided;
     const unanswered = waits.unanswered(result.cause, run.pending);
     const partial = result.outcome === "aborted" ? tx.partialCommit(result.cause, unanswered) : null;
-    const failed = result.outcome === "committed" ? [] : waits.failed(result.cause, run.pending);
-    this.#recordResult(
-      name,
-      partial === null ? result : { outcome: "unknown", cause: partial },
-      run,
-      startedAt,
-      failed,
-    );
+    const recorded: CommitResult = partial === null ? result : { outcome: "unknown", cause: partial };
+    this.#recordResult(name, recorded, run, startedAt, waits.explain(recorded.outcome, recorded.cause, run.pending));
     if (partial !== null) throw partial;
     switch (result.outcome) {
       case "unknown":
@@ -430,12 +423,11 @@ export class Transactions implements AsyncDisposable {
     { outcome, cause }: CommitResult,
     { votes }: Commit,
     startedAt: number,
-    failed: readonly string[],
+    explanation: Explanation,
   ): void {
     const { clock } = this.#store;
     const tookMs = clock.now() - startedAt;
     this.#counts[outcome] += 1;
-    const note = isError(cause) ? cause.message : "";
     this.#outcomeLog.add({
       name,
       outcome,
@@ -443,8 +435,7 @@ export class Transactions implements AsyncDisposable {
       by: "coordinator",
       votes,
       tookMs,
-      note,
-      ...(failed.length > 0 && { failed }),
+      ...explanation,
     });
     const store = this.#store;
     publishDiagnostic(store, "quorate:transaction:ended", () => ({

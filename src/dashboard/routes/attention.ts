@@ -10,6 +10,7 @@ import { isUnauthenticated } from "../identity.ts";
 import type { Context } from "../route.ts";
 import { type FailingStepRow, getActivity } from "./activity.ts";
 import { getCluster } from "./cluster.ts";
+import { withFirstSeen } from "./first-seen.ts";
 import { readOutcomes } from "./outcomes.ts";
 import { MAX_SERVICE_KEYS, missingServices, surveyServices } from "./service-survey.ts";
 import { stepAttempts } from "./step-attempts.ts";
@@ -27,6 +28,8 @@ export interface Finding {
   readonly graceMs?: number;
   /** A busy system always has such findings, so the page does not mention one during `graceMs`. */
   readonly isRoutine?: boolean;
+  /** When this dashboard first saw it, in Unix milliseconds. `runChecks` sets it. */
+  readonly firstSeenAt?: number;
 }
 
 interface Result {
@@ -79,7 +82,11 @@ export function runChecks(context: Context): Promise<Check[]> {
       const findings = results.flatMap((result) => result.findings);
       const unknown = results.find((result) => result.unknown !== null)?.unknown;
       const excess = findings.length > MAX_FINDINGS ? `only ${MAX_FINDINGS} of ${findings.length} are tracked` : null;
-      return { ...check, findings: findings.slice(0, MAX_FINDINGS), unknown: unknown ?? excess };
+      return withFirstSeen(context.q, {
+        ...check,
+        findings: findings.slice(0, MAX_FINDINGS),
+        unknown: unknown ?? excess,
+      });
     }),
   );
 }

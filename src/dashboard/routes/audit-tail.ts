@@ -7,6 +7,7 @@ import { getOp, prefixEnd } from "../../client/kv/requests.ts";
 import { AUDIT, type AuditEntry, auditEntriesOf, auditKeyAt } from "../../client/transactions/coordinator/records.ts";
 import type { Quorate } from "../../index.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
+import { withoutTimeoutAdvice } from "../advice.ts";
 import type { Context } from "../route.ts";
 
 /** One participant's attempts in a batch. */
@@ -18,6 +19,8 @@ export interface Share {
   /** The duration of its longest failed attempt. */
   longestMs: number;
   error: string;
+  refusals: number;
+  refusal: string;
 }
 
 /** The attempts that one process has finished in about a second. */
@@ -59,6 +62,15 @@ const MAX_BATCHES = 2_000;
 const MAX_PARTICIPANTS = 50;
 const MAX_NAME = 60;
 const MAX_ERROR = 200;
+const NO_SHARE: Share = {
+  committed: 0,
+  failures: 0,
+  hasWorked: false,
+  longestMs: 0,
+  error: "",
+  refusals: 0,
+  refusal: "",
+};
 
 const memories = new WeakMap<Quorate, Memory>();
 
@@ -116,28 +128,36 @@ function timeOf(key: ByteString): number {
 function summarize(kv: KeyValue, at: number): Batch {
   const counts = { committed: 0, aborted: 0, unknown: 0, unattributed: 0 };
   const participants = new Map<string, Share>();
-  for (const { outcome, votes, failed, tookMs, note } of attemptsOf(kv)) {
+  for (const { outcome, votes, failed, errors, refused, tookMs, note } of attemptsOf(kv)) {
     const culprits = Array.isArray(failed) ? failed : [];
     counts[outcome] += 1;
     if (outcome === "aborted" && culprits.length === 0) counts.unattributed += 1;
     for (const name of new Set([...culprits, ...Object.keys(votes ?? {})])) {
       if (typeof name !== "string" || name.length > MAX_NAME) continue;
       if (!participants.has(name) && participants.size === MAX_PARTICIPANTS) continue;
-      const share = participants.get(name) ?? { committed: 0, failures: 0, hasWorked: false, longestMs: 0, error: "" };
+      const share = participants.get(name) ?? { ...NO_SHARE };
       participants.set(name, share);
+      if (outcome === "committed") share.committed += 1;
+      if (typeof refused?.[name] === "string") {
+        share.refusals += 1;
+        share.refusal = shortened(refused[name]);
+      }
       if (culprits.includes(name)) {
         share.failures += 1;
         share.longestMs = Math.max(share.longestMs, tookMs ?? 0);
-        // A slice alone would keep the whole text in memory.
-        share.error = typeof note === "string" ? Buffer.from(note.slice(0, MAX_ERROR)).toString() : "";
+        share.error = shortened(errors?.[name]) || shortened(note);
       } else {
-        if (outcome === "committed") share.committed += 1;
         const vote = votes[name];
         share.hasWorked ||= outcome === "committed" || culprits.length > 0 || vote === "yes" || vote === "readOnly";
       }
     }
   }
   return { revision: kv.modRevision, at, ...counts, participants };
+}
+
+function shortened(text: unknown): string {
+  // A slice alone would keep the whole text in memory.
+  return typeof text === "string" ? Buffer.from(withoutTimeoutAdvice(text).slice(0, MAX_ERROR)).toString() : "";
 }
 
 /** Leaves out the entries without a duration. They record a later decision, often of an attempt that has an entry already. */

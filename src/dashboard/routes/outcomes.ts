@@ -8,9 +8,12 @@ type Counts = Record<"committed" | "aborted" | "unknown", number>;
 export interface ParticipantRow {
   readonly name: string;
   readonly committed: number;
-  /** The aborts and unknown outcomes that it caused. */
+  /** The aborts and unknown outcomes that it caused, and the other attempts in which its database failed a call. */
   readonly failures: number;
   readonly lastFailure: { readonly at: number; readonly error: string } | null;
+  /** The attempts in which it refused a request. They are no failures. */
+  readonly refusals: number;
+  readonly lastRefusal: { readonly at: number; readonly text: string } | null;
   /** The failures since it last worked. */
   readonly consecutive: number;
   readonly isFailing: boolean;
@@ -80,7 +83,7 @@ function participantsOf(
   /** When the first of a participant's consecutive failures began. */
   const beganAt = new Map<string, number>();
   for (const { at, participants } of batches) {
-    for (const [name, { committed, failures, hasWorked, longestMs, error }] of participants) {
+    for (const [name, { committed, failures, hasWorked, longestMs, error, refusals, refusal }] of participants) {
       const before = rows.get(name);
       if (hasWorked) beganAt.delete(name);
       else if (failures > 0 && !beganAt.has(name)) beganAt.set(name, at - longestMs);
@@ -93,6 +96,8 @@ function participantsOf(
         committed: (before?.committed ?? 0) + (at >= since ? committed : 0),
         failures: (before?.failures ?? 0) + (at >= since ? failures : 0),
         lastFailure,
+        refusals: (before?.refusals ?? 0) + (at >= since ? refusals : 0),
+        lastRefusal: refusals > 0 ? { at, text: refusal } : (before?.lastRefusal ?? null),
         consecutive,
         isFailing: consecutive >= MIN_FAILURES && (hasLasted || missing.has(name)) && now - lastAt <= RECENT_MS,
       });

@@ -55,7 +55,7 @@ export class OutcomeLog {
     // The suffix is random, because two processes may write in the same millisecond.
     const key = `${auditKeyAt(first.at)}-${this.#store.random.uint32().toString(36)}${this.#sequence.toString(36)}`;
     this.#writing.add(entries);
-    await this.putWithRetention(key, encodeRecord(entries), call).catch(() => undefined);
+    await this.putWithRetention(key, encodeRecord(withLatestTexts(entries)), call).catch(() => undefined);
     this.#writing.delete(entries);
   }
 
@@ -90,4 +90,22 @@ export class OutcomeLog {
     using ctx = new OperationContext(this.#store.clock, call);
     return await this.#leases.lease(ctx);
   }
+}
+
+/** Empties all but each participant's latest `errors` and `refused`, because recovery reads a limited number of bytes. */
+function withLatestTexts(entries: readonly AuditEntry[]): readonly AuditEntry[] {
+  const seen = { errors: new Set<string>(), refused: new Set<string>() };
+  const latest = (texts: Readonly<Record<string, string>>, names: Set<string>): Record<string, string> => {
+    const kept = Object.entries(texts).map(([name, text]) => [name, names.has(name) ? "" : text] as const);
+    for (const [name] of kept) names.add(name);
+    return Object.fromEntries(kept);
+  };
+  return entries
+    .toReversed()
+    .map((entry) => ({
+      ...entry,
+      ...(entry.errors && { errors: latest(entry.errors, seen.errors) }),
+      ...(entry.refused && { refused: latest(entry.refused, seen.refused) }),
+    }))
+    .toReversed();
 }

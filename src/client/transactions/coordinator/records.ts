@@ -81,6 +81,10 @@ export interface AuditEntry {
   readonly note: string;
   /** The participants that failed or did not respond. Absent for conflicts and refusals, and in entries of 0.8. */
   readonly failed?: readonly string[];
+  /** The errors of services' databases, by participant. These participants are in `failed`, even after a commit. */
+  readonly errors?: Readonly<Record<string, string>>;
+  /** The latest refusal of each other participant, also if the callback has caught it. */
+  readonly refused?: Readonly<Record<string, string>>;
 }
 
 export function slotKey(slot: string): ByteString {

@@ -1,10 +1,10 @@
 /** What the branches of all SQL databases share: statements run in order, and a branch ends exactly once. */
-import { hasCode } from "../../../errors.ts";
+import { hasCode, isError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { SerialQueue } from "../../../shared/node/serial-queue.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
-import { markBranchError } from "../branch-errors.ts";
+import { type BranchErrorKind, markBranchError } from "../branch-errors.ts";
 import { SavepointCalls } from "../handle-calls.ts";
 import type { Savepoint, TransactionName } from "../participant.ts";
 import { branchEnded } from "./errors.ts";
@@ -55,6 +55,8 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
   protected abstract rollBackToSavepoint(): Promise<void>;
   /** Whether the driver's error is a deadlock or a serialization failure. */
   protected abstract isDeadlock(error: unknown): boolean;
+  /** Whether this is an error of the server that the application's data or rules do not explain. */
+  protected abstract isFailure(error: unknown): boolean;
 
   /** Runs one of the application's statements after the earlier ones. */
   protected runStatement<T>(statement: () => Promise<T>): Promise<T> {
@@ -62,9 +64,16 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
   }
 
   #marked(error: unknown): unknown {
-    if (hasCode(error, "CONFLICT") && this.isDeadlock(error.cause))
-      markBranchError(error, this.#transaction, "deadlock");
+    if (!isError(error)) return error;
+    const kind = this.#kindOf(error);
+    if (kind !== null) markBranchError(error, this.#transaction, kind);
     return error;
+  }
+
+  #kindOf(error: Error): BranchErrorKind | null {
+    if (hasCode(error, "CONFLICT")) return this.isDeadlock(error.cause) ? "deadlock" : null;
+    if (hasCode(error, "UNAVAILABLE", "TIMEOUT", "DATABASE_SETTINGS")) return "failure";
+    return this.isFailure(hasCode(error, "DATABASE_REFUSED") ? error.cause : error) ? "failure" : null;
   }
 
   /** The savepoint is set only when a statement needs it, because SET TRANSACTION must come before it. */
@@ -169,7 +178,7 @@ export abstract class SqlBranch<Handle extends SqlHandle> {
       });
     } catch (error) {
       if (ctx.reason !== null || this.#session.isLost) void this.killSession();
-      throw error;
+      throw this.#marked(error);
     } finally {
       ctx.release();
     }

@@ -14,8 +14,10 @@
  * counts as missing, so the branch that votes is the one that ran every successful call.
  */
 
+import { hasCode } from "../../../errors.ts";
 import { MAX_TIMER_MS } from "../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../connection/store.ts";
+import { markBranchError } from "../branch-errors.ts";
 import type { BranchStatus, Participant, PreparedVote, TransactionName } from "../participant.ts";
 import { branchEnded, tooManyBranches } from "./errors.ts";
 import { ServiceBranch } from "./service-branch.ts";
@@ -122,6 +124,8 @@ export class Branches<Handle> {
       return entry.token;
     } catch (error) {
       this.#forget(transaction, entry);
+      // No statement of the application has run yet.
+      if (hasCode(error, "DATABASE_REFUSED")) markBranchError(error, transaction, "failure");
       // The branch was rolled back while it was starting.
       if (entry.stop.signal.aborted) this.#refuse(transaction);
       throw error;

@@ -32,6 +32,15 @@ export function unknownCommit(description: string, cause: unknown): QuorateError
   );
 }
 
+export function cancelledCommit(description: string, reason: unknown): QuorateError {
+  return new QuorateError(
+    "OUTCOME_UNKNOWN",
+    GrpcStatus.unknown,
+    `the commit request to ${description} was cancelled (${messageOf(reason)}), and may have committed: check before retrying`,
+    { cause: reason, retryable: false },
+  );
+}
+
 export function branchEnded(transaction: string): QuorateError {
   return new QuorateError(
     "BRANCH_OVER",

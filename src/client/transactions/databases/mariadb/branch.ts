@@ -30,6 +30,7 @@ import {
   errorNumber,
   isConflict,
   isDeadlock,
+  isFailure,
   isStatementTimeout,
   type MariadbResult,
   resultOf,
@@ -277,6 +278,10 @@ export class MariadbBranch extends SqlBranch<MariadbHandle> implements Branch<Ma
 
   protected isDeadlock(error: unknown): boolean {
     return isDeadlock(errorNumber(error) ?? 0);
+  }
+
+  protected isFailure(error: unknown): boolean {
+    return isFailure(error);
   }
 
   protected setSavepoint(): Promise<unknown> {

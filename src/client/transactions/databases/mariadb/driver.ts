@@ -108,3 +108,21 @@ export function isDeadlock(number: number): boolean {
 export function isConflict(number: number): boolean {
   return isDeadlock(number) || number === ErrorNumber.lockWaitTimeout || number === 1613 || number === 3572;
 }
+
+/** More rows than expected (21000), bad data (22), a violated constraint (23) or check option (44), and SIGNAL (45). */
+const REFUSAL_STATES = /^(?:21000|22|23|44|45)/;
+/**
+ * Errors of these kinds with another SQLSTATE: too many or no rows for INTO (1172, 1329), bad data (1265, 1300, 1366, 1411,
+ * 1525, 3854), constraints (1364, 1369, 1526, 3819), and SIGNAL (1643, 1644).
+ */
+const REFUSAL_NUMBERS: ReadonlySet<number> = new Set([
+  1172, 1329, 1265, 1300, 1366, 1411, 1525, 3854, 1364, 1369, 1526, 3819, 1643, 1644,
+]);
+
+/** Returns true for an error of the server that is no conflict, and that neither data nor the application's rules cause. */
+export function isFailure(error: unknown): boolean {
+  const number = errorNumber(error);
+  // After a deadlock, every statement fails with "wrong state".
+  if (number === null || isConflict(number) || number === ErrorNumber.wrongState) return false;
+  return !REFUSAL_NUMBERS.has(number) && !REFUSAL_STATES.test((error as { readonly sqlState: string }).sqlState);
+}

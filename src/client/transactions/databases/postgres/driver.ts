@@ -75,3 +75,21 @@ export function isConflict(state: string): boolean {
 export function isAuthFailure(state: string): boolean {
   return state.startsWith("28");
 }
+
+/**
+ * The classes of errors that data or the application's own code causes: more rows than expected (21), bad data (22), a
+ * violated constraint (23) or check option (44), and an exception in a function (38, P0).
+ */
+const REFUSALS = /^(?:21|22|23|44|38|P0)/;
+/**
+ * The server's functions that report RAISE, which can have any SQLSTATE, and a violated row security policy, which has
+ * that of a missing privilege. Unlike messages, their names are not translated.
+ */
+const REFUSING_ROUTINES: ReadonlySet<unknown> = new Set(["exec_stmt_raise", "ExecWithCheckOptions"]);
+
+/** Returns true for an error of the server that is no conflict, and that neither data nor the application's rules cause. */
+export function isFailure(error: unknown): boolean {
+  const state = sqlState(error);
+  if (state === null || isConflict(state) || REFUSALS.test(state)) return false;
+  return !REFUSING_ROUTINES.has((error as { readonly routine?: unknown }).routine);
+}
