@@ -92,3 +92,28 @@ test("rejected credentials are not retried", async (t) => {
   const { error, endedAt } = await keepAlive(t, (ms) => (ms === 0 ? alive() : denied()));
   assert.deepEqual([error, endedAt], ["denied", 2_000]);
 });
+
+test("a silent connection to the only endpoint is replaced in time, and closed", async (t) => {
+  t.mock.timers.enable({ apis: ["setTimeout", "Date"] });
+  t.mock.method(performance, "now", () => Date.now());
+  const open = new Set();
+  const connect = () => {
+    const openedAt = Date.now();
+    const client = {
+      endpoints: ["a"],
+      withEndpoints: connect,
+      exchange: () => (openedAt === 0 && Date.now() > 0 ? frozen() : alive()),
+      close: () => open.delete(client),
+    };
+    open.add(client);
+    return client;
+  };
+  const renewed = renewals(connect(), 7n, "lease 7", { err: () => undefined });
+  await renewed.next();
+  const renewedAt = renewed.next().then(() => Date.now());
+  while (Date.now() < 8_000) {
+    await new Promise(setImmediate);
+    t.mock.timers.tick(100);
+  }
+  assert.deepEqual([await renewedAt, open.size], [4_500, 1]);
+});

@@ -35,17 +35,19 @@ export async function* renewals(
   name: string,
   terminal: Terminal,
 ): AsyncGenerator<Renewal> {
-  // A client leaves an endpoint only if it is unavailable, not if it is frozen. So each endpoint comes first in one client.
-  const others = client.endpoints
-    .map((_, at, all) => [...all.slice(at), ...all.slice(0, at)])
-    .slice(1)
-    .map((endpoints) => client.withEndpoints(endpoints));
-  const clients = [client, ...others];
-  let current = 0;
+  let current = client;
 
   async function send(): Promise<Renewed> {
     const sentAt = performance.now();
-    return { renewal: await (clients[current] ?? client).exchange(leaseKeepAlive, { ID: id }), sentAt };
+    return { renewal: await current.exchange(leaseKeepAlive, { ID: id }), sentAt };
+  }
+
+  /** A client keeps a connection that has gone silent, so each retry gets a new one, which begins at the next endpoint. */
+  function reconnect(attempt: Promise<unknown>): void {
+    const previous = current;
+    const close = (): void => previous.close();
+    attempt.then(close, close);
+    current = client.withEndpoints([...previous.endpoints.slice(1), ...previous.endpoints.slice(0, 1)]);
   }
 
   async function renewAfter(last: Renewed): Promise<Renewed> {
@@ -62,15 +64,14 @@ export async function* renewals(
         const attempt = send();
         attempt.then(outcome.resolve, () => undefined);
         try {
-          // With several endpoints, a slow attempt continues while the next one starts.
-          const first = Promise.race([outcome.promise, attempt]);
-          renewed = await (others.length === 0 ? first : within(first, intervalMs));
+          // A slow attempt continues while the next one starts.
+          renewed = await within(Promise.race([outcome.promise, attempt]), intervalMs);
         } catch (error) {
           if (!(error instanceof QuorateError) || PERMANENT.includes(error.status)) throw error;
           if (failure === null)
             warn(terminal, `cannot renew ${name}, retrying until its TTL has passed: ${oneLine(error)}`);
           failure = error;
-          current = (current + 1) % clients.length;
+          reconnect(attempt);
           renewed = await Promise.race([outcome.promise, sleep(Math.min(MAX_RETRY_PAUSE_MS, intervalMs / 4))]);
         }
         if (renewed === null) throw notRenewed(name, ttlMs, failure);
@@ -89,7 +90,7 @@ export async function* renewals(
       yield last.renewal;
     }
   } finally {
-    for (const other of others) other.close();
+    current.close();
   }
 }
 
