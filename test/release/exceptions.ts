@@ -24,6 +24,14 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    unpromised: "The test lists what a procedure calls after its commit. Routed writes add two functions.",
+    tests: {
+      "b14e5d9:src/client/backends/postgres/sql/migrations.test.ts": [
+        "after its commit, a procedure that writes only calls header, which hadNoEffect relies on",
+      ],
+    },
+  },
+  {
     corrected:
       "`lease keep-alive` ran on when a TTL had passed since it sent its last successful renewal, so a script's job " +
       "could outlive its lease. It now exits before that.",

@@ -103,6 +103,8 @@ export interface WatchRequest {
   readonly progress: boolean;
   /** @internal If true, the store may deliver events up to a second late, if that saves work. */
   readonly toleratesDelay?: boolean;
+  /** @internal Selects the events that may overtake earlier ones, if that saves work. Each still comes once. */
+  readonly acceptsEarly?: (event: WatchEvent) => boolean;
 }
 
 /** Options that control the lifetime of a watch. */
@@ -260,6 +262,30 @@ export interface DatabaseServer {
   /** Like `Store.txn`, but has no effect and returns null if it would delete or overwrite enough to delay other writers. */
   readonly txnIfLight: (request: TxnRequest, options?: CallOptions) => Promise<Reply<TxnResult> | null>;
   status(options?: CallOptions): Promise<DatabaseStatus>;
+  /** Returns null unless the store routes its notifications. */
+  readonly subscribe?: (subscriber: Subscriber) => Subscription | null;
+  /** Whether notifications carry the events that subscribers and `acceptsEarly` ask for. */
+  readonly carriesEvents?: () => boolean;
+}
+
+/**
+ * @internal Receives the events under `prefix` whose new or previous version contains `needle`, and possibly others.
+ * They can be lost, repeated or reordered.
+ */
+export interface Subscriber {
+  readonly prefix: string;
+  readonly needle: string;
+  /** @param isCertain false if only a read can show that the event is real and durable */
+  onEvent(event: WatchEvent, isCertain: boolean): void;
+  /** Called when events are known to be missing. */
+  onMissed(): void;
+}
+
+/** @internal */
+export interface Subscription {
+  /** Whether the events of writes that begin now are sent to the subscriber. */
+  isActive(): boolean;
+  end(): void;
 }
 
 /** @internal Tracks whether a client is in use. One that is not closes its connections. */

@@ -14,7 +14,7 @@ import { BACKGROUND, type BackgroundOption } from "../../shared/arguments/backgr
 import type { ByteString, KeyValue, WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
-import type { Store, WatchCall } from "../connection/store.ts";
+import type { Store, WatchCall, WatchRequest } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeRequest } from "./requests.ts";
 
@@ -40,13 +40,13 @@ export interface RangeState {
 
 /**
  * Yields the states of a range until `signal` is aborted, which ends the iteration without an error. `background` is
- * passed to the underlying watch.
+ * passed to the underlying watch. With `acceptsEarly`, the guarantees above do not cover the keys that it selects.
  * @param without the kinds of event that the watch leaves out; `kvs` then misses them too
  * @param firstKey where the first listing begins; `kvs` lacks the keys before it until they change
  */
 export async function* listAndWatch(
   store: Store,
-  range: KeyRange,
+  range: KeyRange & Pick<WatchRequest, "acceptsEarly">,
   { signal, background = false, [BACKGROUND]: yields = false }: WatchCall & BackgroundOption = {},
   without: readonly WatchEvent["type"][] = [],
   firstKey: ByteString = range.key,

@@ -22,7 +22,7 @@ export interface RemoteWatchPorts {
  * consumer.
  *
  * It delivers whole revisions, in order and exactly once. Revisions that are repeated after a resumption, or that
- * precede the start revision, are dropped here.
+ * precede the start revision, are dropped here. Only a watch with `acceptsEarly` can get events out of order.
  */
 export class RemoteWatch implements Watch {
   readonly request: WatchRequest;
@@ -41,6 +41,8 @@ export class RemoteWatch implements Watch {
   readonly #seenAtStart: number;
   #queue: WatchBatch[] = [];
   #bytes = 0;
+  /** The events that `addEarly` has delivered, until `addEvents` gets them too. */
+  #early: Set<string> | null = null;
   #end: { readonly error: QuorateError | null } | null = null;
   #wake: (() => void) | null = null;
   /**
@@ -86,7 +88,23 @@ export class RemoteWatch implements Watch {
   addEvents(revision: number, events: readonly WatchEvent[]): void {
     if (this.#end !== null || revision < this.#nextRevision) return;
     this.#nextRevision = revision + 1;
+    const early = this.#early;
+    if (early !== null) {
+      events = events.filter((event) => !early.delete(nameOf(event)));
+      if (events.length === 0) return;
+    }
     this.#push({ revision, events }, OVERHEAD_BYTES + events.reduce((sum, event) => sum + sizeOf(event), 0));
+  }
+
+  /** Buffers an event ahead of its turn, unless it has been delivered or cannot be now. */
+  addEarly(event: WatchEvent): void {
+    const revision = event.kv.modRevision;
+    if (this.#end !== null || this.#nextRevision === 0 || revision < this.#nextRevision || this.isFull) return;
+    this.#early ??= new Set();
+    if (this.#early.has(nameOf(event))) return;
+    this.#early.add(nameOf(event));
+    const delivered = this.request.prevKv ? event : { ...event, prevKv: null };
+    this.#push({ revision, events: [delivered] }, OVERHEAD_BYTES + sizeOf(delivered));
   }
 
   /** Records that all events up to and including `revision` have been received. */
@@ -168,6 +186,10 @@ export class RemoteWatch implements Watch {
     this.#queue = [];
     this.#bytes = 0;
   }
+}
+
+function nameOf({ kv }: WatchEvent): string {
+  return `${kv.modRevision} ${kv.key}`;
 }
 
 function sizeOf({ kv, prevKv }: WatchEvent): number {

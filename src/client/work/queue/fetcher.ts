@@ -162,6 +162,9 @@ export class Fetcher implements ClaimControl {
     const inbox = this.#registration?.inbox;
     if (inbox?.wantsToOffer !== true || pause.isPaused || this.#isRegistryStale) return;
     if (this.#throttle.outage !== undefined) return;
+    // In a fleet, offers cost more than they save once a wake-up needs no read.
+    const { databaseServer } = this.#options.queue.sessions.store;
+    if (partitions.roster.isFleet && databaseServer?.carriesEvents?.() === true) return;
     if (buffer.hasWaitingReceivers && window.claimable() > 0) inbox.offer(partitions.idle());
   }
 

@@ -30,6 +30,7 @@ import { locationOf, TASK_HEADER } from "./state/format.ts";
 import { encodeLimitKey } from "./state/keys.ts";
 import type { Job, TaskReference } from "./state/record.ts";
 import { absentTask } from "./state/stage.ts";
+import type { DirectWait } from "./store/direct-waits.ts";
 import { type AnyTaskOptions, SUBMIT, type SubmitOptions, type TaskSubmission } from "./store/options.ts";
 import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
 import { changeOf } from "./store/stored-task.ts";
@@ -310,12 +311,20 @@ export class Submitter<In, Out> {
   /** Writes the message and the open record. Returns false if a comparison failed. */
   async enqueue(job: Job, options: SubmitOptions, submitting: Submitting): Promise<boolean> {
     const isInputStored = submitting.task.record !== null || submitting.extraOps.isInputStored;
-    const { duplicate } = await this.#queue.sendWith(
-      job,
-      sendOptions(this.#typeContext, job, options, isInputStored),
-      (location) => taskWrites(this.#typeContext, job, options, location, submitting),
-    );
-    return !duplicate;
+    const { directWaits } = this.#typeContext.completionWatcherFor(this.#typeContext.type);
+    let wait: DirectWait | undefined;
+    let isNew = false;
+    const writes = (location: MessageLocation): ExtraOps => {
+      if (job.parent === undefined) wait ??= directWaits.expect(job.id, location.messageId);
+      return taskWrites(this.#typeContext, job, options, location, submitting);
+    };
+    try {
+      const sending = this.#queue.sendWith(job, sendOptions(this.#typeContext, job, options, isInputStored), writes);
+      isNew = !(await sending).duplicate;
+      return isNew;
+    } finally {
+      if (wait !== undefined) directWaits.onSubmitted(wait, isNew);
+    }
   }
 }
 

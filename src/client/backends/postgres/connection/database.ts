@@ -56,7 +56,7 @@ export interface Statement {
   /** Called for each piece of the response as it arrives. */
   readonly onData?: (bytes: number) => void;
   /** Returns false if the caller wants the error of a failed attempt, in order to ask for less. */
-  readonly mayRetry?: () => boolean;
+  readonly mayRetry?: (cause: unknown) => boolean;
 }
 
 /** Sends a statement on the connection of the current attempt. */
@@ -177,7 +177,7 @@ export class Database {
         }
         // The caller decides what to do about a full disk.
         if (ctx.reason !== null || error.code === "NO_SPACE" || !outlasts(error, this.#hasProgressed)) throw error;
-        if (statement.mayRetry?.() === false) throw error;
+        if (statement.mayRetry?.(cause) === false) throw error;
         ctx.lastFailure = error;
         onRetry(ctx.what, error);
         backoff ??= new Backoff(random);

@@ -49,8 +49,8 @@ export function hadNoEffect(error: unknown, isProcedure: boolean): boolean {
 
 /**
  * Whether the error's call stack proves that the procedure had not committed. After its commit, a procedure only calls
- * `header` (`sql/migrations.test.ts` checks that), so any other nested call or SQL statement precedes it. The stack has
- * a line per frame, in the server's language, so this relies only on names.
+ * `header` and the two functions that route notifications (`sql/migrations.test.ts` checks that), so any other nested call
+ * or SQL statement precedes it. The stack has a line per frame, in the server's language, so this relies only on names.
  */
 function precededCommit(error: unknown): boolean {
   const { where, internalQuery, position } = error as Readonly<Record<string, string | undefined>>;
@@ -59,7 +59,7 @@ function precededCommit(error: unknown): boolean {
   const frames = internalQuery === undefined ? where : `${internalQuery}\n${where}`;
   // If one procedure calls another, the inner one commits.
   const [stack = ""] = frames.split(/\n?^.*\bCALL /m);
-  return stack.includes("\n") && !/\bheader\b(?!"?\.)/.test(stack);
+  return stack.includes("\n") && !/\b(header|find_recipients|notify_recipients)\b(?!"?\.)/.test(stack);
 }
 
 /** Whether the error says that the database, the schema or a part of it does not exist. */

@@ -18,6 +18,10 @@ const LOCK_NOT_AVAILABLE = "55P03";
 /** Lets writers run between two attempts at a required upgrade. */
 const RETRY_MS = 1_000;
 const MAX_OPTIONAL_MS = 10_000;
+const DRAWBACKS: Readonly<Record<number, string>> = {
+  4: "lacks the function inspect_task_key",
+  5: "notifies every client of every task",
+};
 
 export interface Connecting {
   readonly clock: Clock;
@@ -82,7 +86,7 @@ async function upgradeOptional(connection: Connection, schema: Schema, { clock, 
       throw error;
     });
     if (version !== null && version >= SCHEMA_VERSION) return;
-    const drawback = version === 4 ? "lacks the function inspect_task_key" : "has slower views";
+    const drawback = DRAWBACKS[version ?? 0] ?? "has slower views";
     const problem = `the schema ${schema.id} stays at version ${version}, which works but ${drawback} (${(error as Error).message})`;
     const remedy = "run quorate migrate as its owner, while no long transaction uses the views";
     logOf(clock).warnOnce(`${problem}: ${remedy}`, "QUORATE_POSTGRES");

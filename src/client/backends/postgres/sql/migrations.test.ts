@@ -33,14 +33,19 @@ test("the table of format versions lists every version of the schema", () => {
   );
 });
 
-test("after its commit, a procedure that writes only calls header, which hadNoEffect relies on", () => {
+test("after its commit, a procedure that writes only calls the functions that hadNoEffect knows", () => {
   const sql = upgradeSql(schemaNamed("quorate"), 0)
     .replaceAll(USE_READ_COMMITTED, "")
     .replaceAll(/--.*/g, "")
     // It is a read, so it can always be repeated.
-    .replace(/PROCEDURE "quorate"\.poll\(.*?END \$\$/s, "");
+    .replaceAll(/PROCEDURE "quorate"\.poll\(.*?END \$\$/gs, "");
   const endings = Array.from(sql.matchAll(/\bCOMMIT\b(.*?)\$\$/gs), ([, rest]) => rest.replaceAll(/\s+/g, " "));
   assert.ok(endings.length >= 4);
-  for (const ending of endings) assert.match(ending, /^; (response :=|PERFORM) "quorate"\.header\([^;"]*; END $/);
+  const call = /(\w+ :=|PERFORM) "quorate"\.(header|find_recipients|notify_recipients)\([^;"]*;/g;
+  const control = /IF recipients\.channels IS NULL THEN|RETURN;|END IF;|COMMIT;/g;
+  for (const ending of endings) {
+    assert.match(ending, /"quorate"\.header\(/);
+    assert.match(ending.replaceAll(call, "").replaceAll(control, ""), /^; +END $/);
+  }
   for (const [, rest] of sql.matchAll(/\bCALL [^;]*;(.*?)\$\$/gs)) assert.match(rest, /^(\s*END IF;)*\s*END $/);
 });

@@ -33,6 +33,8 @@ import { taskIdFunction, taskIndex } from "./v4/task-index.ts";
 import { taskDecoders } from "./v4/tasks-view.ts";
 import { replaceViews } from "./v4/views.ts";
 import { taskKeyFunction } from "./v5/task-key.ts";
+import { interestSql } from "./v6/interests.ts";
+import { routedWrites } from "./v6/routed-writes.ts";
 import { writeFunctions } from "./writes.ts";
 
 /** Entry n upgrades version n to n + 1, and records that in the table `meta`. */
@@ -90,6 +92,8 @@ const MIGRATIONS: readonly (readonly ((schema: Schema) => string)[])[] = [
   ],
   // Optional too.
   [taskKeyFunction, finishVersion5],
+  // Optional too. Routing begins once no earlier client is left.
+  [interestSql, routedWrites, finishVersion6],
 ];
 
 function finishVersion2({ id: s }: Schema): string {
@@ -132,6 +136,16 @@ function finishVersion5(schema: Schema): string {
 CREATE OR REPLACE FUNCTION ${s}.versions(OUT version int, OUT oldest_client int) LANGUAGE sql AS 'SELECT 5, 1';
 ${inheritPrivileges(schema, (named) => upgradeSql(named, 0, 4), taskKeyFunction)}
 UPDATE ${s}.meta SET version = 5 WHERE true;
+`;
+}
+
+function finishVersion6(schema: Schema): string {
+  const { id: s } = schema;
+  const added = (named: Schema): string => interestSql(named) + routedWrites(named);
+  return `
+CREATE OR REPLACE FUNCTION ${s}.versions(OUT version int, OUT oldest_client int) LANGUAGE sql AS 'SELECT 6, 1';
+${inheritPrivileges(schema, (named) => upgradeSql(named, 0, 5), added)}
+UPDATE ${s}.meta SET version = 6 WHERE true;
 `;
 }
 

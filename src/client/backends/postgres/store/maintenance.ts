@@ -11,6 +11,7 @@ import { sealColumn, warnIfSealed } from "../connection/seal.ts";
 import type { Activity } from "./activity.ts";
 import type { Guards } from "./guards.ts";
 import type { Poller, PollResult } from "./poller.ts";
+import type { Routing } from "./routing.ts";
 
 const EXPIRE: Statement = {
   name: "expire_leases",
@@ -39,6 +40,7 @@ export interface MaintainedStore {
   readonly database: Database;
   readonly guards: Guards;
   readonly poller: Poller;
+  readonly routing: Routing;
   readonly activity: Activity;
   readonly clock: Clock;
   readonly random: Random;
@@ -109,6 +111,7 @@ export class Maintenance {
         await this.endStalledClients(STALLED_MS, ctx);
         // A client that is busy with the inbox sends no other poll, and must also notice `set_notify`.
         await this.#store.poller.poll(ctx);
+        await this.#store.routing.check(ctx);
         return STALL_CHECK_MS;
       },
       STALL_CHECK_MS,

@@ -6,11 +6,12 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import type { Database } from "../connection/database.ts";
 import { classify, isOverLimit } from "../connection/errors.ts";
-import type { Connection } from "../connection/pg.ts";
+import type { Connection, Row } from "../connection/pg.ts";
 import type { Dialler } from "../connection/target.ts";
 import { type Diallers, mayListen } from "../connection/total.ts";
 import { DELETED } from "../sql/v4/announcements.ts";
 import { applyHint } from "./hints.ts";
+import type { Routing } from "./routing.ts";
 
 export const SAFETY_POLL_MS = 1_000;
 const RECONNECT_MS = 1_000;
@@ -46,9 +47,12 @@ export class Notifications {
   readonly #hasOwnUrl: boolean;
   readonly #diallers: Diallers;
   readonly #database: Database;
+  readonly #routing: Routing;
   readonly #clock: Clock;
   readonly #pollMs: number;
   readonly #decoded = new Map<string, readonly Announcement[]>();
+  /** The latest statement of each connection. */
+  readonly #queries = new WeakMap<Connection, Promise<unknown>>();
   #state: "idle" | "connecting" | "listening" | "unavailable" = "idle";
   #connection: Connection | null = null;
   #timer: Scheduled | null = null;
@@ -58,9 +62,10 @@ export class Notifications {
   /** False while the schema has `NOTIFY` turned off. */
   isEnabled = true;
 
-  constructor(database: Database, settings: NotificationSettings, clock: Clock) {
+  constructor(database: Database, settings: NotificationSettings, clock: Clock, routing: Routing) {
     const { dialler, listenDialler, pollMs } = settings;
     this.#diallers = settings;
+    this.#routing = routing;
     this.#dialler = listenDialler;
     this.#hasOwnUrl = listenDialler !== dialler;
     this.#database = database;
@@ -103,6 +108,7 @@ export class Notifications {
     this.#state = "unavailable";
     this.#timer?.cancel();
     this.#connection = null;
+    this.#routing.close();
   }
 
   async #connect(): Promise<void> {
@@ -127,6 +133,9 @@ export class Notifications {
       await this.#subscribe(connection);
       if (this.#hasOwnUrl) await this.#probe(connection);
       if (attempt !== this.#attempt) return;
+      await this.#routing.open((text, values) => this.#register(connection, text, values));
+      if (attempt !== this.#attempt) return;
+      if (!connection.isOpen) throw new Error("the connection was closed");
       this.#state = "listening";
       connection.client.on("end", () => this.#connection === connection && this.#reconnect());
       this.#failures = 0;
@@ -152,6 +161,7 @@ export class Notifications {
     const { pool, schema } = this.#database;
     let hint = { payload: "", processId: 0 };
     client.on("notification", ({ channel, payload = "", processId }) => {
+      if (channel !== schema.channel && channel !== schema.hintChannel) return this.#routing.receive(payload, false);
       const keys = hint.processId === processId ? hint.payload : "";
       const isHint = channel === schema.hintChannel;
       hint = { payload: isHint ? payload : "", processId };
@@ -188,7 +198,26 @@ export class Notifications {
 
   /** It must be the connection's last statement, by which `end_stalled_clients` recognizes a listener. */
   #subscribe(connection: Connection): Promise<unknown> {
-    return connection.query(`LISTEN ${this.#database.schema.channel}`);
+    return this.#query(connection, `LISTEN ${this.#database.schema.channel}`);
+  }
+
+  async #register(connection: Connection, text: string, values: readonly unknown[]): Promise<readonly Row[]> {
+    try {
+      return await this.#query(connection, text, values);
+    } finally {
+      await this.#subscribe(connection).catch(() => {
+        connection.destroy();
+        if (this.#connection === connection) this.#routing.close();
+      });
+    }
+  }
+
+  /** `pg` deprecates overlapping queries. */
+  #query(connection: Connection, text: string, values?: readonly unknown[]): Promise<readonly Row[]> {
+    const send = (): Promise<readonly Row[]> => connection.query(text, values);
+    const sent = this.#queries.get(connection)?.then(send, send) ?? send();
+    this.#queries.set(connection, sent);
+    return sent;
   }
 
   #check(connection: Connection): void {
@@ -204,6 +233,7 @@ export class Notifications {
   #reconnect(): void {
     if (this.#state === "unavailable") return;
     this.#state = "connecting";
+    this.#routing.close();
     this.#after(this.#failures < MAX_FAILURES ? RECONNECT_MS : SLOW_RECONNECT_MS, () => void this.#connect());
   }
 

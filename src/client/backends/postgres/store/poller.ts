@@ -15,6 +15,8 @@ export interface PollResult {
   readonly revision: number;
   /** Whether writes are announced with `NOTIFY`. */
   readonly notifies: boolean;
+  /** A value of `ROUTING`, or 0 if this client cannot use routed notifications. */
+  readonly routing: number;
   /** The time until the next lease expires, or 0 if one has. */
   readonly expiryMs: number;
   /** The routes of the inbox that have rows to move. */
@@ -22,6 +24,8 @@ export interface PollResult {
 }
 
 export interface PollListener {
+  /** Whether this client must be notified of every write. */
+  needsBroadcasts(): boolean;
   /** @param isRepeated whether the next poll follows after `pollMs` */
   onResult(result: PollResult, isRepeated: boolean): void;
   /** Called when the client reads the inbox itself, instead of polling. */
@@ -65,13 +69,16 @@ export class Poller {
   }
 
   async #call(statement: Statement, waitMs: number, stepMs: number, ctx: OperationContext): Promise<PollResult> {
-    const { body } = await this.#database.call(statement, [Buffer.from(this.#known, "latin1"), waitMs, stepMs], ctx);
+    // The input of `response` tells version 6 of the schema whether this client can do without broadcasts.
+    const text = `CALL ${this.#database.schema.id}.poll($1, $2, $3, $5, $4)`;
+    const values = [Buffer.from(this.#known, "latin1"), waitMs, stepMs, this.#listener.needsBroadcasts() ? null : ""];
+    const { body } = await this.#database.call({ ...statement, text }, values, ctx);
     const [revision, notifies, expiryMs] = [body.number(), body.number() === 1, body.number()];
     const encoded = body.byteString(body.int());
     if (waitMs > 0) this.#known = encoded;
     const routes = JSON.parse(Buffer.from(encoded, "latin1").toString()) as string[];
     this.hasSeenRows = routes.length > 0;
-    const result = { revision, notifies, expiryMs, routes };
+    const result = { revision, notifies, expiryMs, routes, routing: body.hasMore ? body.byte() : 0 };
     this.#listener.onResult(result, waitMs === 0 && stepMs > 0);
     return result;
   }

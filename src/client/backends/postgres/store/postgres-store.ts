@@ -64,6 +64,8 @@ import { OldSnapshots } from "./old-snapshots.ts";
 import { planOf } from "./plan.ts";
 import { Poller } from "./poller.ts";
 import { txnResult } from "./results.ts";
+import { isRoutable, writeRouted } from "./routed-writes.ts";
+import { Routing } from "./routing.ts";
 import { SharedReads } from "./shared-reads.ts";
 import { smallWriteParameters, smallWriteResult } from "./small-write.ts";
 import { readStatus } from "./status.ts";
@@ -108,6 +110,7 @@ export class PostgresStore implements ObservedStore {
   readonly #oldSnapshots: OldSnapshots;
   readonly activity: Activity;
   readonly poller: Poller;
+  readonly routing: Routing;
   readonly maintenance: Maintenance;
   readonly databaseServer: DatabaseServer;
   readonly #settings: PostgresStoreSettings;
@@ -139,20 +142,24 @@ export class PostgresStore implements ObservedStore {
       total: () => poolTotal(settings),
       onRetry,
     });
-    this.#notifications = new Notifications(this.database, settings, clock);
-    this.#watches = new Watches(this.database, clock, this.#inFlight, this.#notifications);
+    this.routing = new Routing(this.database, clock, random);
+    this.#notifications = new Notifications(this.database, settings, clock, this.routing);
+    this.#watches = new Watches(this.database, clock, this.#inFlight, this.#notifications, this.routing);
     this.#reads = new SharedReads(this.database, clock);
     this.#copies = new Copies(this.database, clock);
     this.#oldSnapshots = new OldSnapshots(this.database, clock);
     this.guards = new Guards(this.database, clock, random, settings.guardTimeoutMs);
     this.maintenance = new Maintenance(this, settings.historyMs);
     this.poller = new Poller(this.database, dialler, {
+      needsBroadcasts: () => this.routing.needsBroadcasts,
       onResult: (result, isRepeated) => {
+        this.routing.onPoll(result);
         this.maintenance.onPoll(result);
         this.#watches.onPoll(result, isRepeated);
       },
       onInterrupted: () => this.#watches.onPollsInterrupted(),
     });
+    this.routing.poll = (ctx) => this.poller.poll(ctx);
     this.activity = new Activity(clock, settings.idleTimeoutMs, {
       isWatching: () => !this.#watches.isEmpty,
       setIdle: (isIdle) => {
@@ -172,6 +179,8 @@ export class PostgresStore implements ObservedStore {
       txnIfLight: (request, options) =>
         this.#writeWithin({ perKey: KEY_WEIGHT, total: STEP_WEIGHT }, "transaction", request, options),
       status: (options) => readStatus(this, options),
+      subscribe: (subscriber) => this.#watches.subscribe(subscriber),
+      carriesEvents: () => this.routing.carriesEvents,
     };
   }
 
@@ -377,14 +386,20 @@ export class PostgresStore implements ObservedStore {
   ): Promise<Reply<TxnResult>> {
     checkTxn(request, what, this.#settings.maxRequestBytes);
     if (isRead(request)) return await this.#run(what, options, (ctx) => this.#reads.read(request, ctx), waitsForGuards);
-    const hint = hintOf(request);
-    let small = smallWriteParameters(request);
+    let fitsSmall = true;
     const attempt = async (ctx: OperationContext): Promise<Reply<TxnResult>> => {
+      if (this.routing.isOn && isRoutable(request)) {
+        const reply = await writeRouted(this.database, this.routing, request, ctx);
+        this.#oldSnapshots.onWrite(operationsIn(request));
+        if (reply !== null) return reply;
+      }
+      const hint = hintOf(request);
+      const small = fitsSmall ? smallWriteParameters(request) : null;
       if (small !== null) {
         const { header } = await this.database.call({ ...WRITE_SMALL, hint }, small, ctx);
         this.#oldSnapshots.onWrite(request.success.length);
         if (header.revision > 0) return { ...smallWriteResult(request, header.revision), header };
-        small = null;
+        fitsSmall = false;
         ctx.throwIfDone();
       }
       const plan = planOf(request, true);
@@ -394,4 +409,8 @@ export class PostgresStore implements ObservedStore {
     };
     return await this.#run(what, options, attempt, waitsForGuards);
   }
+}
+
+function operationsIn({ success }: TxnRequest): number {
+  return success.reduce((sum, op) => sum + (op.type === "txn" ? operationsIn(op.request) : 1), 0);
 }

@@ -65,6 +65,10 @@ export class WatchGroup {
     return this.#byRange.someWithPrefix(prefix, test);
   }
 
+  forEachCovering(key: ByteString, visit: (watch: RemoteWatch) => void): void {
+    this.#byRange.stab(key, visit);
+  }
+
   /** Notes that a key which starts like this may have changed. That only saves the next read a round trip. */
   expect(keyStart: ByteString): void {
     if (this.#byRange.intervals <= MAX_RANGES || this.#expected.size >= MAX_EXPECTED_PREFIXES) return;

@@ -1,23 +1,28 @@
 /**
  * Serves watches by reading the log. One query serves all watches that are up to date, and another those that lag, so a
- * watch from an old revision does not delay the rest. Notifications only say when to read.
+ * watch from an old revision does not delay the rest. Notifications say when to read. Only subscribers, and
+ * watches that accept early events, use the events that a routed one carries.
  */
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import { QuorateError } from "../../../../errors.ts";
 import { MAX_TIMER_MS } from "../../../../shared/arguments/times.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
+import type { WatchEvent } from "../../../../shared/wire/kv.ts";
 import { historyLost } from "../../../connection/cluster-change.ts";
 import { storeErrors } from "../../../connection/errors.ts";
 import { checkRequest } from "../../../connection/remote/check-request.ts";
 import { Freshness } from "../../../connection/remote/freshness.ts";
 import type { InFlightCalls } from "../../../connection/remote/in-flight-calls.ts";
 import { RemoteWatch } from "../../../connection/remote/remote-watch.ts";
-import type { Watch, WatchCall, WatchRequest } from "../../../connection/store.ts";
+import type { Subscriber, Subscription, Watch, WatchCall, WatchRequest } from "../../../connection/store.ts";
 import { outlasts } from "../../../drivers/policy/failure-policy.ts";
+import { prefixRange } from "../../../kv/requests.ts";
 import type { Database } from "../connection/database.ts";
+import { interestOf } from "./interests.ts";
 import { LogReader } from "./log-reader.ts";
 import { type Announcement, type Notifications, SAFETY_POLL_MS } from "./notifications.ts";
 import { LONG_POLL_MS, type PollResult } from "./poller.ts";
+import type { Routing } from "./routing.ts";
 import { WatchGroup } from "./watch-group.ts";
 import { endOf } from "./wire.ts";
 
@@ -29,18 +34,24 @@ const MAX_LAG = 1_000;
  * this many notifications in a row that concern none of its watches.
  */
 const MAX_UNWANTED_NOTIFICATIONS = 64;
+/** With more early events during one read, another read follows instead. */
+const MAX_HELD_EVENTS = 256;
 
 export class Watches {
   readonly #database: Database;
   readonly #clock: Clock;
   readonly #inFlight: InFlightCalls;
   readonly #notifications: Notifications;
+  readonly #routing: Routing;
   readonly #freshness = new Freshness();
   readonly #log: LogReader;
   /** A watch is also in one of the two groups, unless it is paused. */
   readonly #watches = new Set<RemoteWatch>();
   readonly #current = new WatchGroup();
   readonly #lagging = new WatchGroup();
+  readonly #subscribers = new Set<Subscriber>();
+  /** Early events wait for the read in progress, which may find earlier writes. */
+  #held: (readonly [RemoteWatch, WatchEvent])[] = [];
   /** The number of watches without `toleratesDelay`. */
   #promptWatches = 0;
   #unwantedNotifications = 0;
@@ -48,13 +59,26 @@ export class Watches {
   #reliesOnPolls = false;
   #timer: Scheduled | null = null;
 
-  constructor(database: Database, clock: Clock, inFlight: InFlightCalls, notifications: Notifications) {
+  constructor(
+    database: Database,
+    clock: Clock,
+    inFlight: InFlightCalls,
+    notifications: Notifications,
+    routing: Routing,
+  ) {
     this.#database = database;
     this.#clock = clock;
     this.#inFlight = inFlight;
     this.#notifications = notifications;
+    this.#routing = routing;
     this.#log = new LogReader(database, clock, () => !this.isEmpty);
     notifications.onChange = (prefixes, isOwn) => this.#onChange(prefixes, isOwn);
+    routing.watches = {
+      onEvents: (events, isCertain, isOwn) => this.#onEvents(events, isCertain, isOwn),
+      onPrefix: (prefix, isOwn) => this.#onChange([{ prefix, isDeletion: false }], isOwn),
+      onRegistered: () => this.#readAll(),
+      onInterrupted: () => this.#subscribers.forEach((subscriber) => subscriber.onMissed()),
+    };
     database.identity.onChange((reason) => {
       this.#freshness.reset(0);
       for (const watch of this.#watches) {
@@ -75,6 +99,7 @@ export class Watches {
     }
     const release = background ? undefined : this.#inFlight.hold();
     const stop = (): void => watch.end(null, storeErrors.aborted("watch", signal?.reason));
+    const interest = interestOf(request);
     const watch: RemoteWatch = new RemoteWatch(request, {
       freshness: this.#freshness,
       bufferBytes: BUFFER_BYTES,
@@ -82,6 +107,7 @@ export class Watches {
       onStopped: stop,
       onEnd: () => {
         this.#watches.delete(watch);
+        if (interest !== null) this.#routing.remove(interest);
         this.#current.delete(watch);
         this.#lagging.delete(watch);
         if (request.toleratesDelay !== true) this.#promptWatches--;
@@ -91,11 +117,27 @@ export class Watches {
     });
     signal?.addEventListener("abort", stop, { once: true });
     this.#watches.add(watch);
+    if (interest !== null) this.#routing.add(interest);
     if (request.toleratesDelay !== true) this.#promptWatches++;
     if (endOf(request) <= request.key) end(watch, storeErrors.watchCanceled("mvcc: watcher range is empty"));
     this.#notifications.listen();
     this.#assign(watch);
     return watch;
+  }
+
+  subscribe(subscriber: Subscriber): Subscription | null {
+    const routing = this.#routing;
+    const interest = interestOf(prefixRange(subscriber.prefix), subscriber.needle);
+    if (interest === null || !routing.isOn) return null;
+    this.#subscribers.add(subscriber);
+    routing.add(interest);
+    return {
+      isActive: () => routing.carriesEvents && routing.isRegistered(interest),
+      end: () => {
+        this.#subscribers.delete(subscriber);
+        routing.remove(interest);
+      },
+    };
   }
 
   #assign(watch: RemoteWatch): void {
@@ -117,6 +159,9 @@ export class Watches {
       const wants = ({ request }: RemoteWatch): boolean =>
         !(isOwn && request.toleratesDelay === true) && !(isDeletion && request.without.includes("delete"));
       this.#current.expect(prefix);
+      for (const subscriber of this.#subscribers) {
+        if (subscriber.prefix.startsWith(prefix) || prefix.startsWith(subscriber.prefix)) subscriber.onMissed();
+      }
       isWanted ||= this.#current.some(prefix, wants) || this.#lagging.some(prefix, wants);
     }
     if (isWanted) {
@@ -125,7 +170,33 @@ export class Watches {
     }
     if (++this.#unwantedNotifications < MAX_UNWANTED_NOTIFICATIONS) return;
     this.#unwantedNotifications = 0;
-    if (this.#promptWatches === 0) this.#notifications.pause();
+    if (this.#promptWatches + this.#subscribers.size === 0) this.#notifications.pause();
+  }
+
+  /** Handles the events of one row of a routed write. */
+  #onEvents(events: readonly WatchEvent[], isCertain: boolean, isOwn: boolean): void {
+    let needsRead = this.#held.length >= MAX_HELD_EVENTS;
+    for (const event of events) {
+      const { key } = event.kv;
+      const visit = (watch: RemoteWatch): void => {
+        const { without, toleratesDelay, acceptsEarly } = watch.request;
+        if (without.includes(event.type) || (isOwn && toleratesDelay === true)) return;
+        if (!needsRead && acceptsEarly?.(event) === true) this.#held.push([watch, event]);
+        else needsRead = true;
+      };
+      this.#current.expect(key);
+      this.#current.forEachCovering(key, visit);
+      this.#lagging.forEachCovering(key, () => (needsRead = true));
+      for (const subscriber of this.#subscribers) {
+        if (key.startsWith(subscriber.prefix)) subscriber.onEvent(event, isCertain);
+      }
+    }
+    if (needsRead) this.#readAll();
+    else if (!this.#current.isReading) this.#deliverHeld();
+  }
+
+  #deliverHeld(): void {
+    for (const [watch, event] of this.#held.splice(0)) watch.addEarly(event);
   }
 
   get isEmpty(): boolean {
@@ -173,9 +244,12 @@ export class Watches {
     group.isReading = true;
     while (group.isDue) {
       group.isDue = false;
+      // This read finds them.
+      if (group === this.#current) this.#held = [];
       if (!group.isEmpty) await this.#serve(group);
     }
     group.isReading = false;
+    if (group === this.#current) this.#deliverHeld();
     // While notifications cause reads, the regular one is not needed.
     if (group === this.#current && this.#notifications.isListening) this.#reschedulePoll(this.#notifications.pollMs);
     else this.#schedulePoll();

@@ -12,6 +12,7 @@
  */
 import { inBackground } from "../../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
+import type { WatchEvent } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import { type KeyRange, listAndWatch, type RangeState } from "../../../kv/list-and-watch.ts";
 import { prefixEnd, prefixRange } from "../../../kv/requests.ts";
@@ -137,16 +138,20 @@ export class Notifications {
     const isFirst = !this.#hasWatched;
     this.#hasWatched = true;
     let isListing = true;
+    let generation: number | undefined;
+    const acceptsEarly = ({ type, kv }: WatchEvent): boolean => type === "put" && kv.key < layout.roster;
+    const isUnordered = store.databaseServer !== undefined;
     for await (const state of listAndWatch(
       store,
-      range,
+      isUnordered ? { ...range, acceptsEarly } : range,
       inBackground({ signal }),
       [],
       isFirst ? layout.roster : range.key,
     )) {
       if (signal.aborted) return;
       if (isFirst && isListing) partitions.watchFrom(state.revision, store.clock.now());
-      const hasWoken = this.#applyWakeUps(state, isListing);
+      const hasWoken = this.#applyWakeUps(state, isListing, isUnordered && state.generation === generation);
+      generation = state.generation;
       const hasChanged = range.rangeEnd !== "" && this.#applyControlKeys(state, isListing);
       isListing = false;
       if (hasWoken || hasChanged) onChange();
@@ -159,13 +164,16 @@ export class Notifications {
     if (!signal.aborted) this.#running?.resolve();
   }
 
-  /** Returns whether a partition needs a scan. */
-  #applyWakeUps({ events, revision }: RangeState, isListing: boolean): boolean {
+  /**
+   * Returns whether a partition needs a scan.
+   * @param mayBeLate whether a lower revision than before means that the wake-up was overtaken
+   */
+  #applyWakeUps({ events, revision }: RangeState, isListing: boolean, mayBeLate: boolean): boolean {
     const { store, layout, partitions } = this.#watched;
     const now = store.clock.now();
     const { emptiness } = partitions;
     // Revisions can decrease after a restore.
-    if (revision < emptiness.wokenAt) [emptiness.emptyAt, emptiness.wokenAt] = [null, revision];
+    if (revision < emptiness.wokenAt && !mayBeLate) [emptiness.emptyAt, emptiness.wokenAt] = [null, revision];
     let hasWoken = false;
     for (const { kv, prevKv } of events) {
       if (kv.key >= layout.roster) continue;
@@ -180,7 +188,7 @@ export class Notifications {
       }
       // An event with a previous value comes from a repeated listing, which may have skipped wake-ups.
       const names = isListing || prevKv !== null || isHidden(partition) ? "" : kv.value;
-      partitions.wake(visible, kv.modRevision, now, names);
+      partitions.wake(visible, kv.modRevision, now, names, mayBeLate);
       hasWoken = true;
     }
     return hasWoken;

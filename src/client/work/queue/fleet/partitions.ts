@@ -170,8 +170,9 @@ export class Partitions {
   /**
    * Records a wake-up and marks the partition dirty.
    * @param names space-separated names of the messages added at this revision; the list may be incomplete
+   * @param mayBeLate whether a later wake-up may have overtaken this one
    */
-  wake(index: number, revision: number, now: number, names: ByteString): void {
+  wake(index: number, revision: number, now: number, names: ByteString, mayBeLate = false): void {
     const partition = this.#partitions[index];
     if (partition === undefined) return;
     if (names !== "" && partition.own && partition.dirtySince === null && this.#isIdleExceptAt(revision)) {
@@ -181,7 +182,7 @@ export class Partitions {
       this.#arrivals = [];
     }
     // Overwrite the revision instead of keeping the maximum, because revisions can decrease after a restore.
-    partition.revision = revision;
+    if (!mayBeLate || revision > partition.revision) partition.revision = revision;
     partition.isRoutine = false;
     if (partition.dirtySince !== null) return;
     partition.dirtySince = now;

@@ -24,6 +24,7 @@ import { taskUnknown } from "../state/errors.ts";
 import { decodeRecord } from "../state/format.ts";
 import { TaskKeys } from "../state/keys.ts";
 import type { FinishedRecord } from "../state/record.ts";
+import { DirectWaits } from "./direct-waits.ts";
 import { LocalRuns } from "./local-runs.ts";
 import { awaitedAt } from "./outcome.ts";
 
@@ -39,12 +40,13 @@ export interface Waiter {
 const READ_BATCH_SIZE = 100;
 /** How long the watch stays open after the last waiter leaves, so that consecutive waits can reuse it. */
 const LINGER_MS = 1_000;
-/** An unused watch still receives every record, so it is closed early after this many local outcomes in a row. */
+/** An unused watch still receives every record, so it is closed early after this many outcomes in a row that did not need it. */
 const MAX_LOCAL_STREAK = 4;
 
 export class CompletionWatcher {
   readonly type: string;
   readonly localRuns: LocalRuns;
+  readonly directWaits: DirectWaits;
   readonly #store: Store;
   readonly #keys: TaskKeys;
   readonly #waiters = new Map<ByteString, Set<Waiter>>();
@@ -61,6 +63,7 @@ export class CompletionWatcher {
     this.#store = store;
     this.localRuns = new LocalRuns(store.clock);
     this.#keys = new TaskKeys(namePrefix("task", type));
+    this.directWaits = new DirectWaits(store, this.#keys, () => this.#waiters.size);
   }
 
   /**
@@ -78,10 +81,12 @@ export class CompletionWatcher {
     }
   }
 
-  /** Like `waitFor`, but the outcome of an eager start may come before this client's watches have seen the task's writes. */
+  /** Like `waitFor`, but the outcome of an eager start or a direct wait may come before this client's watches have seen the task's writes. */
   async waitForOutcome(id: string, ctx: OperationContext): Promise<FinishedRecord> {
     const local = this.localRuns.outcomeOf(id);
-    const record = local === undefined ? null : await ctx.race(local);
+    using direct = this.directWaits.take(id);
+    let record = local === undefined ? null : await ctx.race(local);
+    if (direct !== undefined) record ??= await this.directWaits.outcomeOf(direct, ctx);
     if (record === null) return await this.waitFor(id, ctx);
     if (++this.#localStreak >= MAX_LOCAL_STREAK && this.#waiters.size === 0) this.#watchController?.abort();
     return record;

@@ -1,0 +1,147 @@
+/**
+ * The outcomes of the tasks that this client has just submitted, from routed notifications instead of a watch of all records.
+ *
+ * The event of a task's ending includes its open record, and so its message ID, which ends in this client's random suffix.
+ * One subscription to that suffix therefore covers all of them. When in doubt, a waiter reads its record, or uses the watch.
+ */
+import type { ByteString, KeyValue, WatchEvent } from "../../../../shared/wire/kv.ts";
+import type { Store, Subscription } from "../../../connection/store.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { STAMP_LENGTH } from "../../../kv/ordered-ids.ts";
+import { rangeRequest } from "../../../kv/requests.ts";
+import { decodeRecord, isRecordOf } from "../state/format.ts";
+import type { TaskKeys } from "../state/keys.ts";
+import type { FinishedRecord } from "../state/record.ts";
+import { awaitedAt } from "./outcome.ts";
+
+/** A waiter reads its record this often, because a notification can be lost. */
+const READ_MS = 1_000;
+/** A waiter that needs more reads uses the watch. */
+const MAX_READS = 5;
+/** A client with more waiters is better served by the watch. */
+const MAX_WAITS = 16;
+/** The subscription ends once it has not been used for this long, and at most twice as long. */
+const UNUSED_MS = 10_000;
+
+export interface DirectWait extends Disposable {
+  readonly key: ByteString;
+  readonly messageId: ByteString;
+  /** Resolves with the record that has replaced the open one, or with how to find the outcome. */
+  change: PromiseWithResolvers<KeyValue | "read" | "watch">;
+  state: "submitting" | "submitted" | "taken";
+}
+
+export class DirectWaits {
+  readonly #store: Store;
+  readonly #keys: TaskKeys;
+  readonly #countWatching: () => number;
+  readonly #waits = new Map<ByteString, DirectWait>();
+  #subscription: Subscription | null = null;
+  #needle: ByteString = "";
+  #wasUsed = false;
+
+  /** @param countWatching returns the number of tasks that are awaited with the watch */
+  constructor(store: Store, keys: TaskKeys, countWatching: () => number) {
+    this.#countWatching = countWatching;
+    this.#store = store;
+    this.#keys = keys;
+  }
+
+  /** Call it before a submission is sent, and afterwards pass the result to `onSubmitted`. */
+  expect(id: string, messageId: ByteString): DirectWait | undefined {
+    if (this.#store.databaseServer?.subscribe === undefined) return undefined;
+    if (this.#waits.size + this.#countWatching() >= MAX_WAITS) return undefined;
+    const key = this.#keys.record(id);
+    if (this.#waits.has(key)) return undefined;
+    const wait: DirectWait = {
+      key,
+      messageId,
+      change: Promise.withResolvers(),
+      state: "submitting",
+      [Symbol.dispose]: () => void (this.#waits.get(key) === wait && this.#waits.delete(key)),
+    };
+    if (this.#subscription?.isActive() !== true || !messageId.endsWith(this.#needle)) wait.change.resolve("watch");
+    this.#waits.set(key, wait);
+    return wait;
+  }
+
+  /** Only a caller that waits at once can do without a read, because the task may later be retried or replaced. */
+  onSubmitted(wait: DirectWait, isNew: boolean): void {
+    if (!isNew) return wait[Symbol.dispose]();
+    wait.state = "submitted";
+    this.#store.clock.soon(() => wait.state === "taken" || wait[Symbol.dispose]());
+  }
+
+  take(id: string): DirectWait | undefined {
+    const wait = this.#waits.size === 0 ? undefined : this.#waits.get(this.#keys.record(id));
+    if (wait?.state !== "submitted") return undefined;
+    wait.state = "taken";
+    return wait;
+  }
+
+  /** Returns null if the outcome must come from the watch. */
+  async outcomeOf(wait: DirectWait, ctx: OperationContext): Promise<FinishedRecord | null> {
+    const { clock } = this.#store;
+    const { key, messageId } = wait;
+    this.#subscribe(messageId.slice(STAMP_LENGTH));
+    for (let reads = 0; reads < MAX_READS; reads++) {
+      const { promise, resolve } = wait.change;
+      const timer = clock.after(READ_MS, () => resolve("read"), true);
+      const found = await ctx.race(promise).finally(() => timer.cancel());
+      if (found === "watch" || (found === "read" && this.#subscription?.isActive() !== true)) return null;
+      wait.change = Promise.withResolvers();
+      const kv = found === "read" ? await ctx.race(this.#read(key)) : found;
+      if (kv === undefined) return null;
+      if (isRecordOf(kv.value, messageId)) continue;
+      // As after an eager start, a worker of this client first updates its counts and calls its listeners.
+      await new Promise<void>((done) => clock.soon(done));
+      const record = decodeRecord(key, kv.value);
+      if (record.state === "done" && record.apart === true) awaitedAt.set(record, kv.modRevision);
+      return record.state === "open" ? null : record;
+    }
+    return null;
+  }
+
+  /** The watch reports a failure, or outlasts it. */
+  #read(key: ByteString): Promise<KeyValue | undefined> {
+    return this.#store.range(rangeRequest(key)).then(
+      ({ kvs }) => kvs[0],
+      () => undefined,
+    );
+  }
+
+  #subscribe(needle: ByteString): void {
+    this.#wasUsed = true;
+    if (this.#subscription !== null) return;
+    this.#needle = needle;
+    this.#subscription =
+      this.#store.databaseServer?.subscribe?.({
+        prefix: this.#keys.records,
+        needle,
+        onEvent: (event, isCertain) => this.#onEvent(event, isCertain),
+        onMissed: () => this.#readAll(),
+      }) ?? null;
+    if (this.#subscription !== null) this.#endIfUnused();
+  }
+
+  #endIfUnused(): void {
+    if (this.#wasUsed) this.#store.clock.after(UNUSED_MS, () => this.#endIfUnused());
+    else {
+      this.#subscription?.end();
+      this.#subscription = null;
+      this.#readAll();
+    }
+    this.#wasUsed = false;
+  }
+
+  #readAll(): void {
+    for (const { change } of this.#waits.values()) change.resolve("read");
+  }
+
+  #onEvent({ type, kv, prevKv }: WatchEvent, isCertain: boolean): void {
+    const wait = this.#waits.get(kv.key);
+    if (wait === undefined || isRecordOf(kv.value, wait.messageId)) return;
+    if (type === "put" && isRecordOf(prevKv?.value ?? "", wait.messageId)) wait.change.resolve(isCertain ? kv : "read");
+    else wait.change.resolve("watch");
+  }
+}

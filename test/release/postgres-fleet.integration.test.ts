@@ -1,0 +1,201 @@
+/** Clients of 0.9 and current ones share a PostgreSQL store through its migration to version 6, and through its failures. */
+import assert from "node:assert/strict";
+import { randomUUID } from "node:crypto";
+import { join } from "node:path";
+import { after, before, describe, test } from "node:test";
+import * as current from "../../src/client/backends/postgres/index.ts";
+import { schemaNamed } from "../../src/client/backends/postgres/sql/schema.ts";
+import { migrationScript } from "../../src/client/backends/postgres/sql/script.ts";
+import { putOp } from "../../src/client/kv/requests.ts";
+import { exercise, LIMIT, take, watchPrefix } from "../backends/postgres/clients.ts";
+import { endBroadcasts, run, traffic, untilSubscribed, WITHIN } from "../backends/postgres/routing-support.ts";
+import { eventually } from "../support/eventually.ts";
+import { FaultProxy } from "../support/fault-proxy.ts";
+import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
+import { missing } from "../support/programs.ts";
+import { checkOut, importEntryPoint, missingHistory, V0_9 } from "./releases.ts";
+
+const PATIENT = { ...LIMIT, connectTimeoutMs: 60_000, sessionTtlMs: 120_000 };
+const TASKS_PER_PHASE = 4;
+
+process.removeAllListeners("warning");
+
+/** Instances that each submit tasks, wait for their results, and work. Each run of a task returns another result. */
+class Fleet {
+  readonly results = new Map();
+  readonly runs = [];
+  readonly instances = new Set();
+  readonly #url;
+  readonly #failures = [];
+  #inFlight = 0;
+  #resumed = Promise.resolve();
+
+  constructor(url) {
+    this.#url = url;
+  }
+
+  async join(library) {
+    const q = await library.connect(this.#url, PATIENT);
+    const type = q.tasks.define("order", () => this.runs[this.runs.push(randomUUID()) - 1], { attempts: 10 });
+    const instance = { q, worker: type.start({ concurrency: 10 }), finished: 0, isRunning: true, callers: [] };
+    const call = async () => {
+      while (instance.isRunning) {
+        await this.#resumed;
+        this.#inFlight++;
+        const id = randomUUID();
+        // The ID makes it safe to repeat a submission whose outcome is unknown.
+        const handle = await eventually("a task is submitted", () => type.submit(null, { id }), WITHIN);
+        this.results.set(id, await handle.result(LIMIT));
+        instance.finished++;
+        this.#inFlight--;
+      }
+    };
+    instance.callers = [call(), call()].map((calling) => calling.catch((error) => this.#failures.push(error)));
+    this.instances.add(instance);
+    return instance;
+  }
+
+  async leave(...instances) {
+    for (const instance of instances) instance.isRunning = false;
+    await Promise.all(instances.flatMap(({ callers }) => callers));
+    for (const instance of instances) {
+      await instance.worker.drain();
+      await instance.q.close();
+      this.instances.delete(instance);
+    }
+    assert.deepEqual(this.#failures, []);
+  }
+
+  async progress() {
+    const goals = [...this.instances].map((instance) => [instance, instance.finished + TASKS_PER_PHASE]);
+    const haveFinished = () =>
+      assert.ok(this.#failures.length > 0 || goals.every(([{ finished }, goal]) => finished >= goal));
+    await eventually("every instance gets results", haveFinished, WITHIN);
+    assert.deepEqual(this.#failures, []);
+  }
+
+  /** Returns how many runs have not become a result. */
+  async countRepeats() {
+    const { promise, resolve } = Promise.withResolvers<void>();
+    this.#resumed = promise;
+    await eventually("all tasks have ended", () => assert.equal(this.#inFlight, 0), WITHIN);
+    const repeats = this.runs.length - this.results.size;
+    resolve();
+    return repeats;
+  }
+
+  async [Symbol.asyncDispose]() {
+    for (const instance of this.instances) instance.isRunning = false;
+    await Promise.all([...this.instances].map(({ q }) => q.close()));
+  }
+}
+
+describe("beside clients of 0.9", { skip: missing(POSTGRES) || missingHistory(V0_9[0]) }, () => {
+  let checkout, released, server;
+  const servers = [];
+  before(async () => {
+    checkout = checkOut(V0_9[0], ["package.json", "src"]);
+    released = await importEntryPoint(checkout, "./postgres");
+    // The WAL writer sleeps, so a crash loses what no commit has flushed.
+    server = await PostgresServer.start({ settings: { wal_writer_delay: "10s" } });
+    servers.push(server);
+  });
+  after(() => Promise.all(servers.map((each) => each.stop())));
+
+  test("writes are broadcast as soon as one of them connects", async (t) => {
+    const options = { ...PATIENT, schema: "joined" };
+    await using q = await current.connect(server.connectionString, options);
+    await using worker = await current.connect(server.connectionString, options);
+    worker.tasks.define("order", (input) => input).start();
+    const type = q.tasks.type("order");
+    await untilSubscribed(server, q, type);
+    // Only a notification makes this client read the log.
+    await using old = await released.connect(server.connectionString, { ...options, pollMs: 3_600_000 });
+    const watch = watchPrefix(old, "task/other//");
+    await watch.ready;
+    await eventually("it listens", () => assert.ok(old.store.isListening), WITHIN);
+    const seen = traffic(t);
+    await q.store.txn({ compare: [], success: [putOp("task/other//t/1", "")], failure: [] });
+    await take(watch, 1);
+    assert.deepEqual([await run(type, 1), await run(old.tasks.type("order"), 2)], [1, 2]);
+    assert.ok(seen.notifications.length > 0 && seen.notifications.every(({ channel }) => !channel.includes("secret")));
+  });
+
+  test("after a rollback, a role that 0.9 has granted access to works with both releases", async () => {
+    const schema = schemaNamed("granted");
+    const { grantScript } = await import(join(checkout, "src/client/backends/postgres/sql/script.ts"));
+    await server.query(`${migrationScript(schema)} REVOKE ALL ON ALL ROUTINES IN SCHEMA granted FROM PUBLIC;
+      REVOKE ALL ON ALL SEQUENCES IN SCHEMA granted FROM PUBLIC; CREATE ROLE app LOGIN; ${grantScript(schema, "app")}`);
+    for (const library of [released, current]) {
+      await using q = await library.connect(server.connectionString.replace("quorate@", "app@"), {
+        ...PATIENT,
+        schema: "granted",
+      });
+      assert.equal(await exercise(q), 42);
+    }
+  });
+
+  test("no task is lost or repeated in a migration, a loss of listeners, crashes, promotions and a rollback", async () => {
+    using address = await FaultProxy.start(server.port);
+    const url = `postgres://quorate@127.0.0.1:${address.port}/postgres`;
+    await using fleet = new Fleet(url);
+    const version = async () => (await server.query("SELECT version FROM quorate.meta"))[0].version;
+    const endListeners = () =>
+      server.query("SELECT pg_terminate_backend(pid) FROM pg_stat_activity WHERE query LIKE 'LISTEN%'");
+    const crash = async () => {
+      await server.kill();
+      await server.restart();
+    };
+    const promote = async () => {
+      const standby = await server.startStandby("s");
+      servers.push(standby);
+      await server.configure("synchronous_standby_names", "s");
+      // The setting takes effect once the checkpointer has read it.
+      await server.query("CHECKPOINT");
+      await fleet.progress();
+      await server.kill();
+      server = standby;
+      await server.promote();
+      // Saves waiting for the sessions that the promotion has ended.
+      await server.query("UPDATE quorate.lease SET ttl_seconds = 0, expires = now() WHERE ttl_seconds = 120");
+      address.serverPort = server.port;
+    };
+    let repeats = 0;
+    const survives = async (event) => {
+      await fleet.progress();
+      await event();
+      await fleet.progress();
+      // A promotion ends every session, which interrupts the running tasks. Each caller has at most one.
+      const allowed = event === promote ? 2 * fleet.instances.size : 0;
+      const total = await fleet.countRepeats();
+      assert.ok(total - repeats <= allowed, `${total - repeats} tasks ran twice in ${event.name}`);
+      repeats = total;
+    };
+
+    const old = [await fleet.join(released), await fleet.join(released)];
+    const clients = [];
+    assert.equal(await version(), 5);
+    await survives(async function migrate() {
+      for (let n = 0; n < 4; n++) clients.push((await fleet.join(current)).q);
+    });
+    assert.equal(await version(), 6);
+    for (const event of [endListeners, crash, promote]) await survives(event);
+
+    await fleet.leave(...old);
+    for (const event of [endListeners, crash, crash, promote, () => fleet.join(released)]) {
+      await endBroadcasts(server, clients);
+      await eventually(
+        "all have registered",
+        () => assert.ok(clients.every((q) => q.store.routing.carriesEvents)),
+        WITHIN,
+      );
+      await survives(event);
+    }
+    await survives(() => fleet.leave(...[...fleet.instances].slice(0, clients.length)));
+
+    await fleet.leave(...fleet.instances);
+    await using reader = await released.connect(url, PATIENT);
+    const stored = [...fleet.results.keys()].map((id) => reader.tasks.type("order").handle(id).result(LIMIT));
+    assert.deepEqual(await Promise.all(stored), [...fleet.results.values()]);
+  });
+});
