@@ -118,6 +118,21 @@ test("the commit waits for an abandoned call that is still running", async (t) =
   assert.deepEqual([await stored(), warnings()], [[], []]);
 });
 
+for (const isAlone of [true, false]) {
+  test(`a ${isAlone ? "commit" : "prepare"} fails if close() interrupts the call that it waits for`, async (t) => {
+    const { q, link, handler, abandon, stored } = setUp(t);
+    const running = Promise.withResolvers();
+    link.during = () => (running.resolve(), new Promise(() => undefined));
+    const transaction = q.transaction(async (tx) => {
+      if (!isAlone) await tx.on(q.kv).put("order", "invoice");
+      await abandon(tx, "a", (deliver) => (void deliver(), running.promise));
+      setTimeout(() => void handler.close(), 100);
+    });
+    await assert.rejects(transaction, { code: "TRANSACTION_ABORTED" });
+    assert.deepEqual(await stored(), []);
+  });
+}
+
 test("a call that another has followed stays, and the coordinator warns at most once a minute", async (t) => {
   const { q, service, abandon, stored, warnings } = setUp(t);
   const overlap = (tx) => abandon(tx, "a", (deliver) => deliver().then(() => tx.on(service).call("b")));

@@ -157,7 +157,6 @@ export class Branches<Handle> {
     const entry = this.#receive(transaction, token, abandoned);
     if (entry === undefined || entry.state !== "open") throw branchEnded(transaction);
     return await this.#runOnce(transaction, entry, key, call, async (branch) => {
-      if (entry.state !== "open") throw branchEnded(transaction);
       const { signal } = entry.stop;
       return await raceWithSignal(
         branch.call(Number(key.slice(key.lastIndexOf("/") + 1)), (handle) => run(handle, signal)),
@@ -178,7 +177,6 @@ export class Branches<Handle> {
       throw branchEnded(transaction);
     }
     return await this.#runOnce(transaction, entry, "prepare", call, async (branch) => {
-      if (entry.state !== "open") throw branchEnded(transaction);
       try {
         const vote = await branch.prepare(call);
         if (vote === "yes") this.#markPrepared(transaction, entry);
@@ -199,7 +197,6 @@ export class Branches<Handle> {
       throw branchEnded(transaction);
     }
     await this.#runOnce(transaction, entry, "commit-alone", call, async (branch) => {
-      if (entry.state !== "open") throw branchEnded(transaction);
       this.#end(transaction, entry);
       await branch.commitAlone(call);
     });
@@ -296,7 +293,7 @@ export class Branches<Handle> {
     }
   }
 
-  /** Runs a request after the branch's earlier requests. Duplicates with the same key get the same response. */
+  /** Runs a request after the earlier ones, if the branch is still open. Duplicates with the same key get the same response. */
   async #runOnce<T>(
     transaction: TransactionName,
     entry: Entry<Handle>,
@@ -311,7 +308,10 @@ export class Branches<Handle> {
     const previous = entry.tail;
     const response = (async () => {
       await previous.catch(() => undefined);
-      return await run(await entry.branch);
+      const branch = await entry.branch;
+      // A rollback does not wait for the call that it interrupts, so a request queued behind that call would find it half done.
+      if (entry.state !== "open" || entry.stop.signal.aborted) throw branchEnded(transaction);
+      return await run(branch);
     })();
     entry.tail = response;
     entry.responses.set(key, response);
