@@ -133,6 +133,8 @@ export class Leasing {
 
   /** Checkpoints the leases that this leader has not renewed, before it stops. Resolves even if that fails. */
   async checkpoint(): Promise<void> {
+    // A follower may be loading a snapshot, and then cannot list its leases.
+    if (this.epoch === 0) return;
     const now = this.#ports.clock.now();
     for (const lease of this.#ports.keyspace().leases.list()) this.#lessor.requestCheckpoint(lease, now);
     while (this.epoch !== 0) {

@@ -114,6 +114,11 @@ test("a member that crashes while it loads a snapshot starts from that snapshot"
   assert.equal(cluster.local(id, "k0"), "new");
 });
 
+test("the lease checkpoint of a shutdown does nothing on a member that loads a snapshot", async () => {
+  const { replica } = await whileLoading();
+  await assert.doesNotReject(replica.leasing.checkpoint());
+});
+
 test("an installation waits for the member's own snapshot, which keeps the old state in memory", async () => {
   const cluster = await TestCluster.bootstrap([1n, 2n, 3n], { snapshotEntries: 12, catchUpEntries: 2 });
   const leader = await cluster.leader();
