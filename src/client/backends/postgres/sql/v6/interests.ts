@@ -32,6 +32,7 @@ export function interestSql(schema: Schema): string {
   const mayRoute = [
     ...["SELECT", "INSERT", "DELETE"].map((privilege) => `has_table_privilege(${table}, '${privilege}')`),
     `has_function_privilege($name$${s}.write_routed$name$::regproc, 'EXECUTE')`,
+    `has_sequence_privilege(${until}, 'SELECT')`,
   ].join("\n    AND ");
   const routedPoll = poll
     .replace("  routes bytea;\nBEGIN\n", () => {
