@@ -386,11 +386,13 @@ export class PostgresStore implements ObservedStore {
   ): Promise<Reply<TxnResult>> {
     checkTxn(request, what, this.#settings.maxRequestBytes);
     if (isRead(request)) return await this.#run(what, options, (ctx) => this.#reads.read(request, ctx), waitsForGuards);
+    const operations = operationsIn(request);
+    const mayRoute = this.routing.admits(operations);
     let fitsSmall = true;
     const attempt = async (ctx: OperationContext): Promise<Reply<TxnResult>> => {
-      if (this.routing.isOn && isRoutable(request)) {
+      if (mayRoute && this.routing.isOn && isRoutable(request)) {
         const reply = await writeRouted(this.database, this.routing, request, ctx);
-        this.#oldSnapshots.onWrite(operationsIn(request));
+        this.#oldSnapshots.onWrite(operations);
         if (reply !== null) return reply;
       }
       const hint = hintOf(request);

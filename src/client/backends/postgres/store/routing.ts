@@ -22,6 +22,8 @@ const CHECK: Statement = { name: "check_interests", isProcedure: true, isWrite: 
 const TIMEOUT_MS = 5_000;
 /** How long a client whose registration was refused asks for broadcasts, before it tries again. */
 const REFUSED_MS = 30_000;
+/** A client with larger batches also broadcasts its next writes. In a mix of both kinds, its peers would get more notifications. */
+const BULK = { operations: 64, broadcasts: 16 } as const;
 
 /** Runs a statement on the listening connection. If that is lost, `close` is called before it rejects. */
 export type ListenerQuery = (text: string, values: readonly unknown[]) => Promise<readonly Row[]>;
@@ -60,6 +62,7 @@ export class Routing {
   /** Whether the schema has version 6, and this client may use it. */
   #isAvailable = false;
   #isOn = false;
+  #broadcastsLeft = 0;
   #refusedUntil = Number.NEGATIVE_INFINITY;
 
   constructor(database: Database, clock: Clock, random: Random) {
@@ -73,9 +76,12 @@ export class Routing {
     });
   }
 
-  /** Whether this client's writes are routed, as those of the others probably are. */
+  /**
+   * Whether this client's writes are routed, as those of the others probably are. A client that polls through a pooler
+   * loses more claims and handoffs, and `write_flat` would make each cost a second round trip.
+   */
   get isOn(): boolean {
-    return this.#isOn;
+    return this.#isOn && (this.#database.isDirect || this.#channel !== null);
   }
 
   /** The ID under which this client's interests are registered, or 0. */
@@ -96,6 +102,12 @@ export class Routing {
     this.#isAvailable = routing !== 0 && !this.needsBroadcasts;
     this.#isOn = this.#isAvailable && routing === ROUTING.on && notifies;
     this.#registerSoon();
+  }
+
+  /** Records a write of this many operations, and returns whether it may be routed. */
+  admits(operations: number): boolean {
+    this.#broadcastsLeft = operations > BULK.operations ? BULK.broadcasts : Math.max(0, this.#broadcastsLeft - 1);
+    return this.#broadcastsLeft === 0;
   }
 
   /** Stops routing this client's writes until the next poll. */

@@ -20,6 +20,8 @@ const READ_MS = 1_000;
 const MAX_READS = 5;
 /** A client with more waiters is better served by the watch. */
 const MAX_WAITS = 16;
+/** Results come in bursts, so such a client keeps to the watch for this long. */
+const CROWDED_MS = 1_000;
 /** The subscription ends once it has not been used for this long, and at most twice as long. */
 const UNUSED_MS = 10_000;
 
@@ -39,6 +41,7 @@ export class DirectWaits {
   #subscription: Subscription | null = null;
   #needle: ByteString = "";
   #wasUsed = false;
+  #crowdedUntil = Number.NEGATIVE_INFINITY;
 
   /** @param countWatching returns the number of tasks that are awaited with the watch */
   constructor(store: Store, keys: TaskKeys, countWatching: () => number) {
@@ -50,7 +53,9 @@ export class DirectWaits {
   /** Call it before a submission is sent, and afterwards pass the result to `onSubmitted`. */
   expect(id: string, messageId: ByteString): DirectWait | undefined {
     if (this.#store.databaseServer?.subscribe === undefined) return undefined;
-    if (this.#waits.size + this.#countWatching() >= MAX_WAITS) return undefined;
+    const now = this.#store.clock.now();
+    if (this.#waits.size + this.#countWatching() >= MAX_WAITS) this.#crowdedUntil = now + CROWDED_MS;
+    if (now < this.#crowdedUntil) return undefined;
     const key = this.#keys.record(id);
     if (this.#waits.has(key)) return undefined;
     const wait: DirectWait = {
