@@ -1,6 +1,5 @@
 /** Remembers when each finding first appeared, so that its time survives a reload of the page. */
 import type { Quorate } from "../../index.ts";
-import type { Check } from "./attention.ts";
 
 /** After a longer time without a check, a finding is likely to be another incident with the same subject. */
 const REMEMBER_MS = 900_000;
@@ -8,10 +7,16 @@ const MAX_REMEMBERED = 200;
 
 type Sightings = Map<string, { readonly firstAt: number; readonly lastAt: number }>;
 
+interface Checked {
+  readonly name: string;
+  readonly findings: readonly { readonly subject: string }[];
+  readonly unknown: string | null;
+}
+
 /** By client, then by check, then by subject. */
 const memories = new WeakMap<Quorate, Map<string, Sightings>>();
 
-export function withFirstSeen(q: Quorate, check: Check): Check {
+export function withFirstSeen<Check extends Checked>(q: Quorate, check: Check): Check {
   const now = q.store.clock.wallClock();
   const memory = memories.get(q) ?? new Map<string, Sightings>();
   memories.set(q, memory);
