@@ -28,26 +28,27 @@ const stableErrorName: Scenario = {
   },
 };
 
-async function onlyMember(q, name) {
+async function onlyInstance(q, name) {
   const prefix = `partitions/${name}//member/`;
   const [member, ...others] = await Array.fromAsync(q.kv.range({ prefix }));
   assert.deepEqual([member.value, others], ["pod-0", []]);
-  return { lease: member.lease, instance: member.key.slice(prefix.length).split("-")[0] };
+  return member.key.slice(prefix.length).split("-")[0];
 }
 
 const partitionInstance: Scenario = {
   async write({ q, name }) {
     const rooms = q.partitions(name, { count: 1, ttlMs: HOUR_MS });
     await untilHanging((hang) => rooms.own(() => void hang(), { instanceId: "pod-0" }));
-    return (await onlyMember(q, name)).instance;
+    return await onlyInstance(q, name);
   },
-  async resume({ q, name, saved, hasSessions }) {
+  async resume({ q, name, saved }) {
     const rooms = q.partitions(name, { count: 1 });
-    if (hasSessions) await q.store.revokeLease((await onlyMember(q, name)).lease);
+    // The scenario `partitions` shares this lease, and revokes it.
+    for (const kind of ["member", "owner"]) await q.kv.delete({ prefix: `partitions/${name}//${kind}/` });
     const stop = new AbortController();
     const owning = rooms.own(() => undefined, { value: "new", instanceId: "pod-0", signal: stop.signal });
     await until("the partition has moved", async () => assert.equal((await rooms.ownerOf("a"))?.value, "new"));
-    assert.equal((await onlyMember(q, name)).instance, saved, "both versions derive one prefix from the instanceId");
+    assert.equal(await onlyInstance(q, name), saved, "both versions derive one prefix from the instanceId");
     stop.abort();
     await owning;
   },
