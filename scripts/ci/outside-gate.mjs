@@ -41,7 +41,6 @@ const FILES = [
   "test/release/{mixed-unique,mixed-workers,planted-change,postgres-views}",
   "test/release/generated/known-faults",
   "test/release/generated/combinations/{known-faults,rules}",
-  "test/sagas/runtimes",
   "test/simulation/{recipes-engines,transactions,work-engines}",
   "test/store/{exit,remote}",
   "test/transactions/{participants,permissions,transfers}",
