@@ -14,7 +14,7 @@ import { BACKGROUND, type BackgroundOption } from "../../shared/arguments/backgr
 import type { ByteString, KeyValue, WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
-import type { Store, WatchCall, WatchRequest } from "../connection/store.ts";
+import type { Store, WatchCall } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeRequest } from "./requests.ts";
 
@@ -46,7 +46,7 @@ export interface RangeState {
  */
 export async function* listAndWatch(
   store: Store,
-  range: KeyRange & Pick<WatchRequest, "acceptsEarly">,
+  range: KeyRange & { readonly acceptsEarly?: (event: WatchEvent) => boolean },
   { signal, background = false, [BACKGROUND]: yields = false }: WatchCall & BackgroundOption = {},
   without: readonly WatchEvent["type"][] = [],
   firstKey: ByteString = range.key,

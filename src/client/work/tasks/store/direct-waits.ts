@@ -25,11 +25,14 @@ const CROWDED_MS = 1_000;
 /** The subscription ends once it has not been used for this long, and at most twice as long. */
 const UNUSED_MS = 10_000;
 
+/** The record that has replaced the open one, or how to find the outcome. */
+type Change = KeyValue | "read" | "watch";
+
 export interface DirectWait extends Disposable {
   readonly key: ByteString;
   readonly messageId: ByteString;
-  /** Resolves with the record that has replaced the open one, or with how to find the outcome. */
-  change: PromiseWithResolvers<KeyValue | "read" | "watch">;
+  /** Not `PromiseWithResolvers`, which a program that compiles for ES2022 lacks. */
+  change: { readonly promise: Promise<Change>; readonly resolve: (change: Change) => void };
   state: "submitting" | "submitted" | "taken";
 }
 
