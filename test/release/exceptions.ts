@@ -24,6 +24,12 @@ type Exception = Reason & {
 
 export const EXCEPTIONS: readonly Exception[] = [
   {
+    unpromised: "The test checks text in the release's own checkout, which lacks a warning of 0.10.",
+    tests: {
+      "b14e5d9:test/telemetry/warning-limits.test.ts": ["the reference explains exactly the declared warnings"],
+    },
+  },
+  {
     unpromised: "The test lists what a procedure calls after its commit. Routed writes add two functions.",
     tests: {
       "b14e5d9:src/client/backends/postgres/sql/migrations.test.ts": [
