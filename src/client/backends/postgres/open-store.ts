@@ -117,7 +117,8 @@ async function withReconnect<T>(
   setUp: (connection: Connection) => Promise<T>,
 ): Promise<T> {
   for (let attempt = 1; ; attempt++) {
-    let wasClosed = false;
+    // A replacement runs a statement while it opens, so it can be closed before `setUp` too.
+    let wasClosed = attempt > 1;
     try {
       return await pool.use(ctx, (connection) =>
         setUp(connection).catch((error: unknown) => {
