@@ -7,7 +7,7 @@
  * import { Quorate, RemoteStore } from "quorate/core";
  *
  * const store = new RemoteStore({ diallers: [overMyGateway], clock, random });
- * await using q = new Quorate(store);
+ * await using q = new Quorate(store, { defaults: "0.8" });
  * await q.kv.put("config/rate", "100");
  * ```
  *

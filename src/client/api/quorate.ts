@@ -127,7 +127,7 @@ const WRITER_TTL_MS = 600_000;
  *
  * @example
  * ```ts
- * await using q = new Quorate(store);
+ * await using q = new Quorate(store, { defaults: "0.8" });
  * await using lock = await q.lock("invoice/42").acquire({ timeoutMs: 5_000 });
  * await q.guard(lock).put("invoice/42/paid", "yes");
  * ```

@@ -81,7 +81,7 @@ const EXPIRY_TTLS = 3;
  * import { testCluster } from "quorate/testing";
  *
  * test("work stops when the lock is lost", async () => {
- *   await using cluster = await testCluster({ members: 3 });
+ *   await using cluster = await testCluster({ members: 3, defaults: "0.8" });
  *   const q = await cluster.connect();
  *   const lock = await q.lock("job").acquire();
  *   const work = doWork(lock.signal);

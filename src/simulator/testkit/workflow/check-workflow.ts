@@ -40,6 +40,7 @@ const REMEDY =
  * ```ts
  * const { outcome, repeated } = await checkWorkflow((q) => q.tasks.define("order", fulfil), {
  *   input: "book",
+ *   defaults: "0.8",
  *   drive: (handle) => handle.send("approval", true),
  * });
  * ```

@@ -50,7 +50,8 @@ export async function exportHistory<Out, In>(handle: TaskHandle<Out, In>, option
  * @throws QuorateError `INVALID_ARGUMENT` if the history is damaged, or `define` does not return its task type
  * @example
  * ```ts
- * const report = await replayWorkflow(defineOrder, JSON.parse(await readFile("order.json", "utf8")));
+ * const history = JSON.parse(await readFile("order.json", "utf8"));
+ * const report = await replayWorkflow(defineOrder, history, { defaults: "0.8" });
  * assert.equal(report.verdict, "same");
  * ```
  */
