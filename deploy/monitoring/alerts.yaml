@@ -1,4 +1,5 @@
-# Prometheus alert rules for Quorate's workers. docs/monitoring.md explains them. Adjust the thresholds to your workload.
+# Prometheus alert rules for Quorate's workers. docs/reference/monitoring.md explains them.
+# Adjust the thresholds to your workload.
 # Every process reports the whole backlog of a type, so gauges are aggregated with max, and counters with sum.
 # A process of version 0.4 reports only ready tasks, which `or` takes in place of the runnable ones.
 # Load alerts-overdue.yaml too.
