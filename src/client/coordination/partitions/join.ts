@@ -40,7 +40,7 @@ export class Joiner {
     return this.#members.includes(member);
   }
 
-  /** Returns the revision of the member's key, or null if that key exists. */
+  /** Creates the member's key and returns its revision. Returns null if the key already existed. */
   async join(member: string, session: Session, ctx: OperationContext): Promise<number | null> {
     const { layout, instanceId } = this.#settings;
     const generation = clusterGeneration(session.store);

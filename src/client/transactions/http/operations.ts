@@ -38,7 +38,10 @@ type InputArguments<Parameters extends readonly unknown[]> = Parameters["length"
 
 type AsJson<Result> = Result extends void ? null : Json<Result, string>;
 
-/** What arrives of a value. A date arrives as a string, which does not suit an operation that expects a date. */
+/**
+ * The type of `T` after a round trip through JSON. A date arrives as a string, which does not suit an operation that
+ * expects a date.
+ */
 type Json<T, ForDate> = unknown extends T
   ? T
   : T extends string | number | boolean | null | undefined
