@@ -92,9 +92,11 @@ function addAdd(member: Command, terminal: Terminal): void {
     .argument("<name>", "name of the new member")
     .requiredOption("--peer-urls <list>", "comma-separated peer URLs of the new member (required)")
     .option("--learner", "add it as a learner, which does not vote until promoted");
-  setHelp(command, "Add a member, and print the environment variables to start it with.", [
-    "quorate member add m4 --peer-urls http://10.0.0.4:2380 --learner",
-  ]);
+  setHelp(
+    command,
+    "Add a member, and print the environment variables to start it with. Add a learner, and promote it once it has caught up.",
+    ["quorate member add m4 --peer-urls http://10.0.0.4:2380 --learner", "quorate member promote 8e9e05c52164694d"],
+  );
   addClientOptions(command).action(async (name: string, options: AddOptions) => {
     const peerUrls = parseUrls("--peer-urls", options.peerUrls);
     await withClient(terminal, command, async ({ client, print }) => {

@@ -7,6 +7,7 @@ import { type ConnectOptions, connect } from "../../client/api/connect.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { DEFAULT_ENGINE, type InitialMember, newCluster } from "../../server/member/bootstrap.ts";
+import { joinAdvice } from "../../server/replica/join-advice.ts";
 import { readTextFile } from "../../shared/node/text-reader.ts";
 import { oneLine, usageError } from "../failure.ts";
 import { renewingTls } from "../tls-files.ts";
@@ -60,7 +61,7 @@ async function register(kv: Kv, token: string, self: InitialMember, notify: Noti
     const own = first.find(({ key }) => key === ownKey);
     if (own === undefined && first.length === size)
       throw usageError(
-        `all ${size} members have already registered: use quorate member add, or a new --discovery-token`,
+        `all ${size} members have already registered: use a new --discovery-token, or run ${joinAdvice("start this member with the printed variables instead of discovery")}`,
       );
     if (own?.value !== ownValue) await kv.put(ownKey, ownValue);
     else if (first.length < size) await sleep(POLL_MS);

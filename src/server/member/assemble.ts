@@ -17,6 +17,7 @@ import { HeldFileDisk, HeldFileError } from "../persistence/held-files.ts";
 import { reportEmptyBootstrap } from "../persistence/restore-traces.ts";
 import type { Storage, StorageEvents } from "../persistence/storage.ts";
 import { loadKeyspace } from "../replica/applier.ts";
+import { joinAdvice } from "../replica/join-advice.ts";
 import type { SilenceOptions } from "../replica/options.ts";
 import { peerAddress } from "../replica/peers.ts";
 import { recoveredMembers } from "../replica/recovered-members.ts";
@@ -167,7 +168,7 @@ async function build(
     isRemoved = true;
     const message = `member ${memberId.toString(16)} was removed from the cluster${source}`;
     logger.warn({}, `${message}: shutting down in ${REMOVAL_GRACE_MS} ms`);
-    const advice = `to rejoin, run quorate member add and start it with an empty data directory instead of ${options.dataDir}`;
+    const advice = `to rejoin, run ${joinAdvice(`start it with an empty data directory instead of ${options.dataDir}`)}`;
     const error = new QuorateError("REMOVED", GrpcStatus.failedPrecondition, `${message}; ${advice}`);
     clock.after(REMOVAL_GRACE_MS, () => fail(error));
   };

@@ -5,6 +5,7 @@
 import { createHash } from "node:crypto";
 import type { ClusterId, MemberId } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { joinAdvice } from "../replica/join-advice.ts";
 import type { Member } from "../state-machine/members.ts";
 
 /** A member's name and peer URLs, as listed in `initialCluster` or `--initial-cluster`. */
@@ -119,7 +120,7 @@ export function existingCluster(
   if (self === undefined) {
     const known = description.members.map(({ peerUrls }) => peerUrls.join(",")).join(" ");
     throw configError(
-      `no member of the cluster has the peer URLs ${advertised.join(",")} (it has ${known}); first run: quorate member add ${name} --peer-urls=${advertised.join(",")}`,
+      `no member of the cluster has the peer URLs ${advertised.join(",")} (it has ${known}); first run: ${joinAdvice("start this member again", { name, peerUrls: advertised })}`,
     );
   }
   if (self.name !== "") {
@@ -142,7 +143,7 @@ export function refuseIfBootstrapped(description: ClusterDescription, cluster: I
   const id = cluster.self.id.toString(16);
   throw configError(
     removed
-      ? `member ${id} was removed from this cluster; run quorate member add, then start it with --initial-cluster-state existing`
+      ? `member ${id} was removed from this cluster; run ${joinAdvice("start it with --initial-cluster-state existing", cluster.self)}`
       : `member ${id} (${cluster.self.name}) has already been bootstrapped, but ${dataDir} is empty: ${replacementAdvice(cluster.self.id)}`,
   );
 }
@@ -161,7 +162,7 @@ export function refuseIfOtherClusterRuns(description: ClusterDescription, { clus
   const urls = self.peerUrls.join(",");
   if (existing === undefined) {
     throw configError(
-      `${other} and has no member at ${urls}; to join it run: quorate member add ${self.name} --peer-urls=${urls}, and start this member with --initial-cluster-state existing`,
+      `${other} and has no member at ${urls}; to join it run: ${joinAdvice("start this member with --initial-cluster-state existing", self)}`,
     );
   }
   throw configError(
@@ -177,7 +178,7 @@ export function memberAt({ members }: ClusterDescription, urls: readonly string[
 
 export function replacementAdvice(id: MemberId): string {
   return (
-    `a member that lost its data needs a new ID; run: quorate member remove ${id.toString(16)}, then add it again. ` +
+    `a member that lost its data needs a new ID; run: quorate member remove ${id.toString(16)}, then ${joinAdvice("start it with --initial-cluster-state existing")}. ` +
     'If a majority has lost its data, keep the remaining directories and see "Disaster recovery" in docs/backup.md'
   );
 }

@@ -11,6 +11,7 @@ import { FrameKind } from "../peers/transport.ts";
 import { wrongDirectory } from "../persistence/errors.ts";
 import { HistoryMarks, isMarkList, type Mark } from "./history-marks.ts";
 import type { Replica } from "./interface.ts";
+import { joinAdvice } from "./join-advice.ts";
 import type { ReplicaOptions } from "./options.ts";
 import { decodeNotification, encodeNotification, Operation } from "./peer-rpc.ts";
 
@@ -182,7 +183,7 @@ function exclusionError(self: MemberId, link: Link): Error {
   return wrongDirectory(
     `this member's committed history conflicts with the cluster's at index ${conflictOf(link)} (leader ${link.peer.toString(16)}), ${CAUSE}. ` +
       "Keep its data directory, which may hold the only copy of acknowledged writes. " +
-      `To keep the cluster's data, run quorate member remove ${self.toString(16)} and quorate member add, and start this member with a new data directory. ` +
+      `To keep the cluster's data, run quorate member remove ${self.toString(16)} and ${joinAdvice("start this member with a new data directory")}. ` +
       "To keep this member's data instead, run quorate snapshot save --data-dir on it, and restore every member from that file",
   );
 }

@@ -9,6 +9,7 @@
  */
 import type { Clock, Logger } from "../../../environment.ts";
 import { wrongDirectory } from "../../persistence/errors.ts";
+import { joinAdvice } from "../../replica/join-advice.ts";
 import type { GroupReplica } from "../../replica/replica.ts";
 import { transferLeadershipIfLeader } from "../shutdown.ts";
 import type { GuardedDisk } from "./guarded-disk.ts";
@@ -60,7 +61,7 @@ export class DirectoryMonitor {
       this.problem =
         `${cause}, so this member accepts no writes; move them back, or restart it with the new path. ` +
         "If they are lost, its memory may hold the last copy: read the data, or run quorate snapshot save, before you stop it";
-      this.#exitMessage = `${cause}: if they were moved, restart this member with the new path; otherwise run quorate member remove and quorate member add, and start it with an empty directory`;
+      this.#exitMessage = `${cause}: if they were moved, restart this member with the new path; otherwise run quorate member remove and ${joinAdvice("start it with an empty directory")}`;
     }
     const { voters } = replica.status().engine.membership;
     // In a larger cluster, the other members can still commit this member's proposals.

@@ -3,6 +3,7 @@
  * data is wanted, so no message advises giving up a directory: each remedy uses new ones.
  */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { joinAdvice } from "../../replica/join-advice.ts";
 import { type ClusterDescription, type InitialCluster, memberAt, replacementAdvice } from "../bootstrap.ts";
 import type { PeerResponse } from "../query-peers.ts";
 import { originOf } from "./origin.ts";
@@ -10,7 +11,8 @@ import { originOf } from "./origin.ts";
 const RESTORE_FLAGS = "the same file and --initial-cluster, and its own --name and --initial-advertise-peer-urls";
 const RESTORE_ALL = `Run quorate snapshot restore for each member, into a new data directory, with ${RESTORE_FLAGS}`;
 const KEEP = "Keep every existing data directory until the cluster serves your data";
-const CHOOSE = "Choose the cluster to keep, and add the other members to it with new data directories";
+const JOIN = joinAdvice("start it with a new data directory");
+const CHOOSE = `Choose the cluster to keep, and add the other members to it one at a time: run ${JOIN}`;
 
 /** Throws if a member with an empty directory is about to bootstrap beside a restored one. */
 export function refuseIfRestored(peer: PeerResponse, { clusterId, self }: InitialCluster, dataDir: string): void {
@@ -19,7 +21,7 @@ export function refuseIfRestored(peer: PeerResponse, { clusterId, self }: Initia
   const urls = self.peerUrls.join(",");
   const remedy =
     listed === undefined
-      ? `That cluster has no member at ${urls}: run quorate member add ${self.name} --peer-urls=${urls}, and start this member with --initial-cluster-state existing`
+      ? `That cluster has no member at ${urls}: run ${joinAdvice("start this member with --initial-cluster-state existing", self)}`
       : listed.name === ""
         ? `Run quorate snapshot restore for this member too, with ${RESTORE_FLAGS}, or start it with --initial-cluster-state existing to copy the data`
         : `This member has run in that cluster before, and ${replacementAdvice(listed.id)}`;
@@ -39,7 +41,7 @@ export function fewerMembers(own: ClusterDescription, configured: number, dataDi
     `--initial-cluster lists ${configured} members, but ${dataDir} was ` +
     `${isRestored ? "restored" : "bootstrapped"} as a cluster of ${own.members.length} (${urls}), ` +
     "so the flag is ignored and this member shares no keys or locks with the others. " +
-    `${isRestored ? `${RESTORE_ALL}. Or add` : "Add"} the others with quorate member add, and start them with new data directories. ${KEEP}`
+    `${isRestored ? `${RESTORE_ALL}. Or add` : "Add"} the others one at a time: run ${JOIN}. ${KEEP}`
   );
 }
 
@@ -58,7 +60,7 @@ function withOtherId(own: ClusterDescription, peer: PeerResponse): string {
     return (
       `${restored} was restored from a snapshot, but ${other} was not. To serve the snapshot, run quorate ` +
       `snapshot restore for each member that was not restored, into a new data directory, with ${RESTORE_FLAGS}. ` +
-      "If you only meant to replace one member of a working cluster, use quorate member remove and quorate member add instead of a restore"
+      `If you only meant to replace one member of a working cluster, do not restore it: use quorate member remove and ${JOIN}`
     );
   }
   const flag = differingFlag(own, peer);
@@ -77,8 +79,7 @@ function withSameId(own: ClusterDescription, peer: PeerResponse): string | null 
   const isRestored = originOf(own) === "restored";
   // Equal URLs mean that this member has reached itself under another address.
   if (ours.id === theirs.id && theirs.state !== undefined && theirs.state.peerUrls !== ours.state?.peerUrls) {
-    if (!isRestored)
-      return "they run on copies of one data directory. Stop the copy, and add its member with a new data directory";
+    if (!isRestored) return `they run on copies of one data directory. Stop the copy, and add its member: run ${JOIN}`;
     const how = idsOf(own).length === 1 ? "without --initial-cluster" : "with the same --name";
     return `they were restored ${how}, or from copies of one data directory. ${RESTORE_ALL}`;
   }

@@ -1,6 +1,7 @@
 /** Reports a member that was restored again, from the same snapshot, while the cluster of the first restore runs. */
 import type { Environment } from "../../../environment.ts";
 import type { Recovered, StorageIdentity } from "../../persistence/storage.ts";
+import { joinAdvice } from "../../replica/join-advice.ts";
 import type { MemberRegistry } from "../../state-machine/members.ts";
 import { queryPeers, STARTUP_LOOKUP_ATTEMPTS } from "../query-peers.ts";
 
@@ -32,6 +33,6 @@ export async function reportRepeatedRestore(
       `but the member at ${earlier.url} still runs on the first restore of that snapshot: ` +
       "the cluster does not return to the snapshot, and this member has forgotten its votes and writes. " +
       "To return to the snapshot, stop all members, and restore each into a new data directory with a new " +
-      "--initial-cluster-token. To replace one member, use quorate member remove and quorate member add",
+      `--initial-cluster-token. To replace one member, use quorate member remove and ${joinAdvice("start it with a new data directory")}`,
   );
 }
