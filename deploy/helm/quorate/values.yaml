@@ -80,6 +80,8 @@ podAnnotations: {}
 priorityClassName: ""
 nodeSelector: {}
 tolerations: []
+# Require a different node for each member, in addition to affinity. Set it in production. A member without a free node stays Pending.
+oneMemberPerNode: false
 # Default: prefer a different node for each member.
 affinity: {}
 podSecurityContext:

@@ -11,19 +11,7 @@ metadata:
   {{- end }}
 spec:
   {{- include "quorate.pod" . | nindent 2 }}
-  {{- if .Values.affinity }}
-  affinity: {{ toJson .Values.affinity }}
-  {{- else }}
-  affinity:
-    podAntiAffinity:
-      preferredDuringSchedulingIgnoredDuringExecution:
-        - weight: 100
-          podAffinityTerm:
-            topologyKey: kubernetes.io/hostname
-            labelSelector:
-              matchLabels:
-                {{- include "quorate.memberLabels" . | nindent 16 }}
-  {{- end }}
+  affinity: {{ include "quorate.affinity" . }}
   containers:
     - name: quorate
       {{- include "quorate.container" . | nindent 6 }}
@@ -106,4 +94,17 @@ spec:
 {{/* Tells an upgrade whether it restarts the pods. The API server adds defaults, so the templates cannot be compared. */}}
 {{- define "quorate.memberPodHash" -}}
 {{- include "quorate.memberPod" . | fromYaml | toJson | sha256sum -}}
+{{- end }}
+
+{{/* The members' affinity, as JSON. */}}
+{{- define "quorate.affinity" -}}
+{{- $term := dict "topologyKey" "kubernetes.io/hostname" "labelSelector" (dict "matchLabels" (include "quorate.memberLabels" . | fromYaml)) -}}
+{{- $affinity := .Values.affinity | default dict | deepCopy -}}
+{{- if .Values.oneMemberPerNode -}}
+  {{- $rules := $affinity.podAntiAffinity | default dict -}}
+  {{- $required := "requiredDuringSchedulingIgnoredDuringExecution" -}}
+  {{- $_ := set $rules $required (append (get $rules $required | default list) $term) | set $affinity "podAntiAffinity" -}}
+{{- end -}}
+{{- $preferred := dict "preferredDuringSchedulingIgnoredDuringExecution" (list (dict "weight" 100 "podAffinityTerm" $term)) -}}
+{{- $affinity | default (dict "podAntiAffinity" $preferred) | toJson -}}
 {{- end }}

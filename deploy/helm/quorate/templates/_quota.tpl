@@ -43,8 +43,8 @@ that does not fit lets all members run out of memory together. Adding or removin
   {{- $needsQuota := and (gt (int64 .Values.quotaBackendBytes) 2147483648) (gt $limit 3221225472) -}}
   {{- ternary "dropped" "too-large" (and $isLowered (not $needsQuota)) -}}
 {{- else -}}
-  {{- /* Listing returns an object only if Helm is connected. A tool that only renders calls every upgrade an install. */ -}}
-  {{- $isFirstInstall := and .Release.IsInstall (not (include "quorate.claims" . | fromJsonArray)) (lookup "apps/v1" "StatefulSet" .Release.Namespace "") -}}
+  {{- /* Listing returns an object only if Helm is connected. Release.IsInstall is always true for a tool that only renders, and false for a subchart that an upgrade enables. */ -}}
+  {{- $isFirstInstall := and (not (include "quorate.claims" . | fromJsonArray)) (lookup "apps/v1" "StatefulSet" .Release.Namespace "") -}}
   {{- if $isFirstInstall }}dropped{{ else }}too-large{{ end -}}
 {{- end -}}
 {{- end }}
