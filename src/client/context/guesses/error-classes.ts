@@ -1,24 +1,20 @@
 /** Gives the copy of a stored error its application's class again, so that `instanceof` holds in a replay. */
 
-/** The part of a stored error that names its classes. */
-interface Copy {
-  readonly subclasses?: readonly string[] | undefined;
-  readonly stableNames?: readonly (readonly string[] | null)[] | undefined;
-}
+import type { NamedCopy } from "./error-names.ts";
 
 interface Step {
-  readonly thrown?: { readonly value: unknown } | Copy | undefined;
+  readonly thrown?: { readonly value: unknown } | NamedCopy | undefined;
 }
 
 /** The option `errors`. `at` is an index in the copy's `subclasses`. */
 interface Declared {
-  prototypeAt(copy: Copy, at: number): object | undefined;
-  trustsName(copy: Copy, at: number): boolean;
+  prototypeAt(copy: NamedCopy, at: number): object | undefined;
+  trustsName(copy: NamedCopy, at: number): boolean;
 }
 
 const MAX_SEEN = 256;
 
-function copyIn({ thrown }: Step): Copy {
+function copyIn({ thrown }: Step): NamedCopy {
   return thrown === undefined || "value" in thrown ? {} : thrown;
 }
 
@@ -55,7 +51,7 @@ export class ErrorClasses {
   }
 
   /** Returns whether `error` has got its own class, and not an ancestor. */
-  restore(copy: Copy, error: object, guesses: boolean): boolean {
+  restore(copy: NamedCopy, error: object, guesses: boolean): boolean {
     for (const [at, name] of copy.subclasses?.entries() ?? []) {
       const seen = guesses && this.#declared.trustsName(copy, at) ? this.#seen.get(name) : undefined;
       const prototype = this.#declared.prototypeAt(copy, at) ?? (seen && worksOn(error, seen) ? seen : undefined);
