@@ -151,3 +151,17 @@ test("the start fails by name if a process keeps exiting", async () => {
   await using demo = new Demo();
   await assert.rejects(allReady([new Supervised(demo, "broken", ["no-such-example"])]), /broken cannot start/);
 });
+
+test("the API refuses a PUT from another site's page, also after DNS rebinding", async (t) => {
+  const { call, effects } = await setUp(t);
+  const routes = ["PUT /transfers/a?from=ada&to=leo&amount=5", "PUT /approvals/a?from=ada&to=leo&amount=5"];
+  for (const headers of [
+    { host: "other.example:8000", origin: "http://other.example:8000" },
+    { host: "other.example:8000", origin: "null" },
+    { origin: "http://127.0.0.1:8001" },
+  ])
+    for (const route of routes) assert.equal((await call(route, null, headers)).status, 403, JSON.stringify(headers));
+  assert.deepEqual(effects, []);
+  for (const route of routes) await call(route, null, { origin: `http://${HOST}`, "sec-fetch-site": "same-origin" });
+  assert.deepEqual(effects, routes);
+});

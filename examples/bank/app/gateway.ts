@@ -2,6 +2,7 @@
 import { createServer, type Server } from "node:http";
 import { nodeListener, type Quorate, serviceFetch } from "quorate";
 import { TRANSACTION_MS } from "./model.ts";
+import { refuseOtherPages } from "./other-sites.ts";
 
 export function createGateway(q: Quorate): Server {
   const balanced = serviceFetch(q.services, { attemptTimeoutMs: TRANSACTION_MS + 1_000 });
@@ -14,5 +15,6 @@ export function createGateway(q: Quorate): Server {
       return Response.json({ error: `${String(error)}: repeat the request with the same ID` }, { status: 503 });
     }
   }
-  return createServer(nodeListener(forward)).once("close", () => void balanced[Symbol.asyncDispose]());
+  const listener = nodeListener(async (request) => refuseOtherPages(request) ?? (await forward(request)));
+  return createServer(listener).once("close", () => void balanced[Symbol.asyncDispose]());
 }

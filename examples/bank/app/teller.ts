@@ -1,6 +1,7 @@
 /** The customers' HTTP API, and the workflow for large transfers. */
 import { hasCode, put, type Quorate } from "quorate";
 import { ACCOUNTS, type Booking, identityOf, LARGE_AMOUNT, serviceOf, TRANSACTION_MS, type Transfer } from "./model.ts";
+import { refuseOtherPages } from "./other-sites.ts";
 import { book, type Services } from "./transfers.ts";
 
 export function startTeller(
@@ -60,7 +61,7 @@ export function startTeller(
     }
   }
 
-  return { serve, worker: large.start() };
+  return { serve: async (request) => refuseOtherPages(request) ?? (await serve(request)), worker: large.start() };
 }
 
 /** Returns the transfer, or what is wrong with it. */

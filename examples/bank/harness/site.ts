@@ -1,6 +1,7 @@
 /** The bank's address. It serves the page and its routes, and passes every other request to the gateway. */
 import { readFile } from "node:fs/promises";
 import { ACCOUNTS } from "../app/model.ts";
+import { refuseOtherPages, refuseOtherSites } from "../app/other-sites.ts";
 import type { Balances } from "./balances.ts";
 import { type Supervised, say } from "./supervised.ts";
 
@@ -101,21 +102,11 @@ export function createSite({
   return async (request) => {
     const url = new URL(request.url);
     const route = routes[`${request.method} ${url.pathname}`];
-    if (route === undefined) return await forward(request.method, url);
+    if (route === undefined) return refuseOtherPages(request) ?? (await forward(request.method, url));
     const response = refuseOtherSites(request) ?? (await run(route, request));
     for (const [name, value] of Object.entries(HEADERS)) response.headers.set(name, value);
     return response;
   };
-}
-
-function refuseOtherSites({ headers }: Request): Response | undefined {
-  const host = headers.get("host") ?? "";
-  // With DNS rebinding, another site reaches this port under its own name.
-  if (!/^(127\.0\.0\.1|localhost|\[::1\])(:\d+)?$/i.test(host))
-    return refuse(403, `Host ${JSON.stringify(host)} is not allowed: use 127.0.0.1 or localhost`);
-  const isOwnOrigin = [null, `http://${host}`].includes(headers.get("origin"));
-  if (isOwnOrigin && [null, "none", "same-origin"].includes(headers.get("sec-fetch-site"))) return undefined;
-  return refuse(403, "the request came from another site: enter the bank's address in the browser's address bar");
 }
 
 async function run(route: Route, request: Request): Promise<Response> {
