@@ -10,6 +10,8 @@ import type { MemberOptions } from "../../server/member/member-options.ts";
 import { memoryWarning } from "../../server/member/memory-budget.ts";
 import { cgroupMemoryLimit } from "../../server/member/memory-limit.ts";
 import { QUORATE_VERSION } from "../../server/member/version.ts";
+import { loggerForDataDir } from "../../shared/arguments/data-dir-logger.ts";
+import { cutAtKeyText } from "../../shared/arguments/secret-text.ts";
 import { addressText, readAddress } from "../../shared/wire/urls.ts";
 import { isStopAll, type ReportToParent } from "../dev/reports.ts";
 import { ExitCode, oneLine } from "../failure.ts";
@@ -63,7 +65,7 @@ export async function runServe(
     ...options
   } = config;
   const write = openLogOutputs(config);
-  const logger = createLogger({ level: logLevel, format: logFormat, write });
+  const logger = loggerForDataDir(config.dataDir, createLogger({ level: logLevel, format: logFormat, write }));
   if (notices.length > 0) {
     const unfiltered = createLogger({ level: "info", format: logFormat, write });
     for (const [level, message] of notices) unfiltered[level]({}, message);
@@ -73,7 +75,7 @@ export async function runServe(
   const signals = new ShutdownSignals(["SIGTERM", "SIGINT"]);
   const fail = (code: ExitCode, line: string): never => {
     flushLogs();
-    terminal.err(`quorate: ${line}\n`);
+    terminal.err(`quorate: ${cutAtKeyText(line)}\n`);
     process.exit(code);
   };
   process.on("uncaughtException", (error: Error) => {

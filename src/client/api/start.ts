@@ -5,6 +5,7 @@ import { EMBEDDED_MEMBER, MEMBER } from "../../server/member/thread/option-check
 import { dataDirOf, type EmbeddedMemberOptions, memberOptions } from "../../server/member/thread/options.ts";
 import { START_STORE, type StartStoreOptions, startStore } from "../../server/member/thread/start-store.ts";
 import { checkOptions, pick, type Spec } from "../../shared/arguments/check.ts";
+import { loggerForDataDir } from "../../shared/arguments/data-dir-logger.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { throwWithoutKeyText } from "../../shared/arguments/secret-text.ts";
 import { storeFilesIn } from "./local-files.ts";
@@ -93,5 +94,6 @@ export async function startMember(options: MemberOptions): Promise<RunningMember
   // Checking copies the options, so the caller may reuse its object while the server loads.
   const checked = checkOptions("startMember", options, MEMBER);
   const server = await import("../../server/member/member.ts");
-  return await server.startMember(checked).catch(throwWithoutKeyText);
+  const logger = checked.logger && loggerForDataDir(checked.dataDir, checked.logger);
+  return await server.startMember({ ...checked, ...(logger && { logger }) }).catch(throwWithoutKeyText);
 }

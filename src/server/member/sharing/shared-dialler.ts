@@ -2,6 +2,7 @@ import { CallFailure, type Channel, type Dialler } from "../../../client/connect
 import { dialPath } from "../../../client/connection/grpc/grpc-dialler.ts";
 import { unavailable } from "../../../client/connection/no-response.ts";
 import { QuorateError } from "../../../errors.ts";
+import { hideKeyText } from "../../../shared/arguments/secret-text.ts";
 import { nodeClock, sleep } from "../../../shared/node/clock.ts";
 import { ForeignClaim, hasCode, UnreachableOwner } from "../../../shared/node/lock/errors.ts";
 import { usesPipes } from "../../../shared/node/pipe/key-file.ts";
@@ -28,7 +29,7 @@ export class SharedDialler implements Dialler {
 
   /** @param settings the member's options if this process becomes the host, or null to use those of the last host */
   constructor(dataDir: string, settings: EmbeddedMemberOptions | null) {
-    this.endpoint = `shared:${dataDir}`;
+    this.endpoint = `shared:${hideKeyText(dataDir)}`;
     this.#dataDir = dataDir;
     this.#settings = settings;
   }
@@ -66,7 +67,7 @@ export class SharedDialler implements Dialler {
     const host = await this.#host;
     if (host === null) return null;
     const { thread } = host;
-    this.endpoint = `embedded:${this.#dataDir}`;
+    this.endpoint = `embedded:${hideKeyText(this.#dataDir)}`;
     const channel = new PortChannel(this.endpoint, thread.calls, nodeClock);
     thread.calls.unref();
     thread.onFailed((reason) => {
@@ -94,7 +95,7 @@ export async function dialHost(dataDir: string, timeoutMs: number, signal?: Abor
   const address = await socketAddress(dataDir);
   // Use the largest possible response limit, because an embedded member does not limit the response size either.
   const options = { maxResponseBytes: 2 ** 31 - 1 };
-  const name = `shared:${dataDir}`;
+  const name = `shared:${hideKeyText(dataDir)}`;
   if (usesPipes()) {
     const key = await readPipeKey(address.path);
     if (key !== null) return dialPath(key.path, name, options, timeoutMs, signal, (socket) => verifyPipe(socket, key));

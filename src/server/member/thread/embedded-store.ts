@@ -7,6 +7,7 @@ import type { RemoteLimits } from "../../../client/connection/remote/options.ts"
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
 import type { PrivateSessions } from "../../../client/connection/store.ts";
 import type { QuorateError } from "../../../errors.ts";
+import { hideKeyText } from "../../../shared/arguments/secret-text.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
 import { privateSessionId } from "../../../shared/wire/private-session.ts";
@@ -27,7 +28,7 @@ export class EmbeddedStore extends RemoteStore {
   /** @throws QuorateError INVALID_ARGUMENT naming the invalid option */
   constructor(thread: MemberThread, limits: Partial<RemoteLimits>, isStandalone: boolean) {
     const port = thread.calls;
-    const channel = new PortChannel(`embedded:${thread.dataDir}`, port, nodeClock);
+    const channel = new PortChannel(`embedded:${hideKeyText(thread.dataDir)}`, port, nodeClock);
     port.unref();
     super({
       diagnostics: nodeDiagnostics,

@@ -16,7 +16,9 @@ import type { MessagePort, Worker } from "node:worker_threads";
 import { storeErrors } from "../../../client/connection/errors.ts";
 import type { Logger } from "../../../environment.ts";
 import { GrpcStatus, isError, QuorateError } from "../../../errors.ts";
+import { loggerForDataDir } from "../../../shared/arguments/data-dir-logger.ts";
 import { loggerOf } from "../../../shared/arguments/log-entry.ts";
+import { cutAtKeyText } from "../../../shared/arguments/secret-text.ts";
 import { emitOnce, logSafely } from "../../../shared/arguments/warning.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { stayAlive } from "../../../shared/node/hold-process.ts";
@@ -93,7 +95,8 @@ export class MemberThread {
     };
     this.dataDir = options.dataDir;
     this.calls = port1;
-    this.#logger = logger === undefined ? WARNING_LOGGER : loggerOf((...entry) => logSafely(logger, ...entry));
+    const sink = logger === undefined ? WARNING_LOGGER : loggerOf((...entry) => logSafely(logger, ...entry));
+    this.#logger = loggerForDataDir(options.dataDir, sink);
     this.#worker = launch(script, config);
     this.#worker.on("message", (message: FromThread) => this.#handleMessage(message));
     // Emitted for an uncaught error in the thread, for example if the script could not be loaded or the heap ran out.
@@ -185,7 +188,7 @@ export class MemberThread {
   #failureError(cause: Error, description = "has stopped"): QuorateError {
     const isOutOfMemory = "code" in cause && cause.code === "ERR_WORKER_OUT_OF_MEMORY";
     const message = `the member in ${this.dataDir} ${description}: ${cause.message}${isOutOfMemory ? `; ${HEAP_REMEDY}` : ""}`;
-    return new QuorateError("MEMBER_FAILED", GrpcStatus.internal, message, { cause });
+    return new QuorateError("MEMBER_FAILED", GrpcStatus.internal, cutAtKeyText(message), { cause });
   }
 }
 
