@@ -63,6 +63,7 @@ test("the README's throughput ratios are those of the performance page", () => {
     return Number(row[column].replaceAll(",", ""));
   };
   const backlog = (peer: number) => Number((figure("Empty handlers", 1) / figure("Empty handlers", peer)).toFixed(1));
+  const toDbos = (label: string) => Number((figure(label, 1) / figure("DBOS", 1)).toFixed(2));
   const [, speed] = /^## Speed$(.*?)^## /ms.exec(read("README.md"));
   assert.deepEqual(
     rowsOf(speed)
@@ -80,10 +81,15 @@ test("the README's throughput ratios are those of the performance page", () => {
       ["PostgreSQL", "graphile-worker", backlog(3)],
       ["PostgreSQL", "graphile-worker with batching", backlog(4)],
       ["PostgreSQL", "graphile-worker", figure("Quorate without", 3)],
+      ["PostgreSQL", "DBOS", toDbos("Quorate without")],
       ["PostgreSQL", "graphile-worker", figure("Quorate with `eagerStart`", 3)],
+      ["PostgreSQL", "DBOS", toDbos("Quorate with `eagerStart`")],
       ["One member", "Restate", figure("Rate of five-step workflows, 64 callers", 1)],
       ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, 64 callers", 2)],
       ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, one caller", 2)],
+      ["One member", "DTM", figure("Transfers, one caller", 3)],
+      ["One member", "DTM", figure("Transfers, 32 callers", 3)],
+      ["One member", "DTM", figure("Sagas, 32 callers", 3)],
       ["Three members", "`redlock`", figure("The same, three members", 3)],
     ],
   );
