@@ -8,22 +8,25 @@ import { LATEST } from "../../test/release/releases.ts";
 import { jobsOf, longestFirst } from "../tests/jobs.mjs";
 import { DURATIONS, ResultLog, readPasses } from "../tests/results.mjs";
 import { allStages } from "../tests/stages.mjs";
+import { suiteOf } from "../tests/suites.mjs";
 import { TestRun } from "../tests/test-run.mjs";
-import { changedJobs, mostUrgentFirst } from "./priority.mjs";
+import { changedJobs, mostUrgentFirst, needsOwnChange } from "./priority.mjs";
 import { runOf, split, unmatched } from "./runs.mjs";
-import { runSections } from "./sections.mjs";
+import { CHECK_IDS, PACKAGE_ID, Sections } from "./sections.mjs";
 
 const REST_MINUTES = 30;
-const USAGE = `.ci/run              the gate: static checks, the package, npm test, and every backend on its real server
+const USAGE = `.ci/run              the gate: static checks, npm test, the package, and every backend on its real server
+  --checks           only the gate's static checks, which include the API reference and the site
   --rest             the other tests: first those of changed folders, then those whose last pass is oldest
   --search           mutants, fuzzing and long simulations, in the same order
-  --changed          with --rest or --search: only the folders changed since a file's last pass, or since the release
+  --changed          with --rest or --search: only the folders changed since a file's last pass, or since the release;
+                     --rest also omits soak tests and the files of older releases, unless the file itself has changed
   --minutes N        the time limit of --rest (default: ${REST_MINUTES}) or of --search (default: none)
   --full             the gate, the rest and the searches, without a time limit
   --resume           skip what passed in the previous run; give the same other options
   --part I/N         run one of N equal parts, for parallel machines
   --record           update the durations in ${DURATIONS}, for a release
-  --list             print the files without running them`;
+  --list             print the checks and files in order, without running them`;
 
 const root = join(import.meta.dirname, "..", "..");
 const startedMs = 1_000 * Number(process.env.QUORATE_TEST_STARTED ?? Date.now() / 1_000);
@@ -42,25 +45,43 @@ const hasGate = options.run === "gate" || options.run === "full";
 const order = hasGate ? longestFirst : (list) => mostUrgentFirst(list, passes, root, LATEST);
 const selected = all.filter((job) => options.run === "full" || runOf(job) === options.run);
 const part = split(selected, options.parts)[options.part - 1];
-const jobs = options.changed ? changedJobs(part, passes, root, LATEST) : part;
+const hasChecks = hasGate && options.part === 1;
+const isJudgedAlone = (job) => options.run === "rest" && needsOwnChange(job);
+const jobs = options.changed ? changedJobs(part, passes, root, LATEST, isJudgedAlone) : part;
 for (const entry of hasGate ? unmatched(all) : []) {
   console.error(`.ci/run: the gate lists ${entry}, which does not exist: restore it, or correct scripts/ci/runs.mjs`);
   process.exitCode = 1;
 }
-if (options.list) for (const { id } of order(jobs)) console.log(id);
+if (options.list) for (const id of idsInOrder()) console.log(id);
 else if (process.exitCode === undefined) await runAll();
+
+function idsInOrder() {
+  if (options.checks) return CHECK_IDS;
+  // `.ci/run` gives these files to `npm test`, before it starts this program for the others.
+  const isEarly = ({ stage, path }) =>
+    options.run === "gate" && options.parts === 1 && suiteOf(stage, path) === "quick";
+  const idsOf = (list) => order(list).map(({ id }) => id);
+  const [early, late] = [idsOf(jobs.filter(isEarly)), idsOf(jobs.filter((job) => !isEarly(job)))];
+  return hasChecks ? [...CHECK_IDS, ...early, PACKAGE_ID, ...late] : late;
+}
 
 async function runAll() {
   const log = new ResultLog(join(root, "test-results", `${options.run}.jsonl`), options);
   const run = new TestRun(root, log, { record: options.record, remember: options.record || !hasGate });
-  run.print(`${options.run}: ${jobs.length} files\n`);
   const secondsLeft = () => 60 * (options.minutes ?? Number.POSITIVE_INFINITY) - elapsedSeconds();
   const deadline = options.minutes && AbortSignal.timeout(Math.max(0, Math.floor(1_000 * secondsLeft())));
-  const sections = await runSections(run, log, { root, application, checks: hasGate && options.part === 1, deadline });
+  const sections = new Sections(run, log, { root, application, deadline });
+  if (hasChecks) {
+    const stopOnFailure = options.run === "gate";
+    const havePassed = await sections.check({ stopOnFailure });
+    if (options.checks || (stopOnFailure && !havePassed)) return run.finish({ onlyChecks: true });
+  }
+  run.print(`${options.run}: ${jobs.length} files\n`);
+  const packageChecked = hasChecks ? sections.checkPackage() : undefined;
   const mayStart = ({ seconds, stage }) =>
     seconds <= secondsLeft() && (stage.env.QUORATE_TEST_PACKAGE === undefined || sections.install());
   const left = await run.run(jobs, { order, mayStart, deadline, isRequired: (job) => runOf(job) === "gate" });
-  await sections.ended;
+  await packageChecked;
 
   for (const { id, seconds } of left.filter((job) => job.seconds > 60 * options.minutes)) {
     run.print(`${id} needs at least --minutes ${Math.ceil(seconds / 60)}\n`);
@@ -77,6 +98,7 @@ function parseCommandLine() {
     rest: flag,
     search: flag,
     full: flag,
+    checks: flag,
     changed: flag,
     resume: flag,
     record: flag,
@@ -105,6 +127,8 @@ function parseCommandLine() {
   if (values.changed && !values.rest && !values.search) usageError("--changed needs --rest or --search");
   const [, part, parts] = (/^([1-9]\d?)\/([1-9]\d?)$/.exec(values.part) ?? []).map(Number);
   if (!(part <= parts)) usageError(`--part ${String(values.part)}: give a part and the number of parts, such as 2/3`);
+  if (values.checks && (run !== "gate" || parts > 1))
+    usageError("--checks is a step of the whole gate: omit the other run or --part");
   return { ...values, run, minutes: minutes && Number(minutes), part, parts };
 }
 

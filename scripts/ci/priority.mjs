@@ -2,12 +2,21 @@
 import { spawnSync } from "node:child_process";
 import { hash } from "node:crypto";
 import { posix } from "node:path";
+import * as releases from "../../test/release/releases.ts";
 import { changedFiles } from "../tests/changed.mjs";
+import { suiteOf } from "../tests/suites.mjs";
 
 const REPLICATION = ["consensus", "replica", "persistence", "peers"].map((name) => `src/server/${name}`);
 const ETCD_API = ["src/server/member", "src/server/state-machine", "src/shared/grpc", "src/shared/wire"];
 const FILES = ["src/client/backends/files", "src/client/files"];
 const DRIVERS = ["consul", "kafka", "kubernetes", "postgres", "rabbitmq", "redis", "zookeeper"];
+
+/** The releases before the latest two. `V0_1` in releases.ts stands for "0.1". */
+const OLDER_VERSIONS = Object.keys(releases)
+  .filter((name) => /^V\d+_\d+$/.test(name))
+  .map((name) => name.slice(1).replace("_", "."))
+  .sort((a, b) => a.localeCompare(b, "en", { numeric: true }))
+  .slice(0, -2);
 
 /** The folders that each folder of test/ is about. Imports would not tell, because most tests load the whole library. */
 export const SUBJECTS = {
@@ -68,18 +77,30 @@ export function foldersOf(path) {
 }
 
 /**
+ * Whether `--rest --changed` runs a job only if its own file has changed. That holds for soak tests, and for the files
+ * of a release before the latest two, such as `data-0.1.test.ts`. They take most of the time of the rest.
+ * @param {import("../tests/jobs.mjs").Job} job
+ */
+export function needsOwnChange({ stage, path }) {
+  const [, version] = /^test\/release\/[^/]+-(\d+\.\d+)\.test\.ts$/.exec(path) ?? [];
+  return suiteOf(stage, path) === "soak" || OLDER_VERSIONS.includes(version);
+}
+
+/**
  * Returns the jobs whose folders have changed since their last pass in this checkout, or since the release if they have
  * none. Uncommitted changes count.
  * @param {readonly import("../tests/jobs.mjs").Job[]} jobs
  * @param {Map<string, import("../tests/results.mjs").Pass>} passes
  * @param {string} release the commit of the latest release, on which every job passed
+ * @param {(job: import("../tests/jobs.mjs").Job) => boolean} [isJudgedAlone] for such a job, only its own file counts
  */
-export function changedJobs(jobs, passes, root, release) {
+export function changedJobs(jobs, passes, root, release, isJudgedAlone = () => false) {
   const commitOf = ({ id }) => passes.get(id)?.commit ?? release;
   const changes = new Map(Array.from(new Set(jobs.map(commitOf)), (commit) => [commit, changesSince(commit, root)]));
   return jobs.filter((job) => {
-    const folders = foldersOf(job.path);
-    return changes.get(commitOf(job))?.some((path) => folders.some((folder) => path.startsWith(`${folder}/`))) ?? true;
+    const folders = isJudgedAlone(job) ? [] : foldersOf(job.path);
+    const counts = (path) => path === job.path || folders.some((folder) => path.startsWith(`${folder}/`));
+    return changes.get(commitOf(job))?.some(counts) ?? true;
   });
 }
 

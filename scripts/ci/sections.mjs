@@ -4,13 +4,14 @@ import { once } from "node:events";
 
 /** Maps the name of each section to its shell command. */
 const CHECKS = {
+  // The longest check. It begins with the API reference, and builds the site only if that has no problems.
+  documentation: "npm run -s docs && node --test --test-reporter=dot tools/site/*.test.mjs",
   "lock files": `! grep -l '"resolved"' package-lock.json tools/package-lock.json tools/site/package-lock.json ||
     { echo "that lock file contains registry URLs: regenerate it with this project's .npmrc"; exit 1; }`,
   format: "npm run -s format:check -- --colors=off",
   lint: "npm run -s lint",
   types: "npm run -s types",
   layers: "npm run -s check:layers && node --test --test-reporter=dot tools/*.test.mjs",
-  documentation: "npm run -s docs && node --test --test-reporter=dot tools/site/*.test.mjs",
 };
 /** The gate leaves these checks to test/frameworks/node-versions.test.ts. */
 export const FEATURES_ON_OTHER_NODES = `^Node (?!${process.versions.node})[0-9.]+: (?!the library works|the CLI)`;
@@ -22,23 +23,68 @@ const COMMANDS = {
   installation: packageCheck("--test-name-pattern='^the tarball'"),
 };
 
-/**
- * With `checks`, runs the checks one after another, beside those of the package, and skips those that the log shows as
- * passed. Resolves when the static checks have ended, so that tests can start.
- * @param {import("../tests/test-run.mjs").TestRun} run
- * @param {import("../tests/results.mjs").ResultLog} log
- * @param {{ root: string, application: string, checks: boolean, deadline?: AbortSignal }} options
- * @returns {Promise<{ install: () => Promise<boolean>, ended: Promise<unknown> | undefined }>} `install` installs the
- *   package in `application` once, and returns whether that succeeded
- */
-export async function runSections(run, log, { root, application, checks, deadline = run.signal }) {
-  const signal = AbortSignal.any([run.signal, deadline]);
-  const isDue = (name) => checks && !log.hasPassed(`section: ${name}`) && !signal.aborted;
-  const options = { cwd: root, env: { QUORATE_TEST_APPLICATION: application }, signal };
-  const runSection = (name) => run.measure(`section: ${name}`, () => shell(run, COMMANDS[name], options));
-  let installed = isDue("package") ? runSection("package") : undefined;
-  for (const name of Object.keys(CHECKS)) if (isDue(name)) await runSection(name);
-  return { install: () => (installed ??= runSection("installation")), ended: installed };
+/** The IDs of the static checks in the log, in the order in which they start. */
+export const CHECK_IDS = Object.keys(CHECKS).map(idOf);
+export const PACKAGE_ID = idOf("package");
+
+/** Runs the sections of one run. A check that the log shows as passed is skipped. */
+export class Sections {
+  #run;
+  #log;
+  #options;
+  #installed;
+
+  /**
+   * @param {import("../tests/test-run.mjs").TestRun} run
+   * @param {import("../tests/results.mjs").ResultLog} log
+   * @param {{ root: string, application: string, deadline?: AbortSignal }} options
+   */
+  constructor(run, log, { root, application, deadline = run.signal }) {
+    this.#run = run;
+    this.#log = log;
+    const signal = AbortSignal.any([run.signal, deadline]);
+    this.#options = { cwd: root, env: { QUORATE_TEST_APPLICATION: application }, signal };
+  }
+
+  /**
+   * Runs the static checks, two at a time, and returns whether all have passed.
+   * @param {{ stopOnFailure: boolean }} options whether a failure keeps further checks from starting
+   */
+  async check({ stopOnFailure }) {
+    const waiting = Object.keys(CHECKS);
+    const runWaiting = async () => {
+      while (waiting.length > 0) {
+        const name = waiting.shift();
+        if (this.#isDue(name) && !(await this.#runSection(name)) && stopOnFailure) waiting.length = 0;
+      }
+    };
+    await Promise.all([runWaiting(), runWaiting()]);
+    return CHECK_IDS.every((id) => this.#log.hasPassed(id));
+  }
+
+  /** Installs the package in the application, and runs its checks. */
+  async checkPackage() {
+    if (this.#isDue("package")) this.#installed = this.#runSection("package");
+    await this.#installed;
+  }
+
+  /** Installs the package in the application, unless that has already begun. Returns whether it succeeded. */
+  install() {
+    this.#installed ??= this.#runSection("installation");
+    return this.#installed;
+  }
+
+  #isDue(name) {
+    return !this.#log.hasPassed(idOf(name)) && !this.#options.signal.aborted;
+  }
+
+  #runSection(name) {
+    return this.#run.measure(idOf(name), () => shell(this.#run, COMMANDS[name], this.#options));
+  }
+}
+
+function idOf(name) {
+  return `section: ${name}`;
 }
 
 async function shell(run, command, { cwd, env, signal }) {

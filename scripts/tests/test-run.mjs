@@ -148,9 +148,12 @@ export class TestRun {
     this.#reporter.write({ type: "test:stdout", data: { message } });
   }
 
-  /** Prints the totals and the failures, and sets the exit code. */
-  async finish() {
-    this.#reportTotals();
+  /**
+   * Prints the totals and the failures, and sets the exit code.
+   * @param {{ onlyChecks?: boolean }} [options] with `onlyChecks`, no test file has run, so there are no totals
+   */
+  async finish({ onlyChecks = false } = {}) {
+    if (!onlyChecks) this.#reportTotals();
     // The summary event makes the reporter list the failed tests again.
     this.#reporter.end({ type: "test:summary", data: {} });
     await this.#printed;
@@ -164,7 +167,7 @@ export class TestRun {
     else if (this.#failed.size > 0) {
       console.log("\nFAILED:");
       for (const [id, reasons] of this.#failed) console.log(`  ${[id, ...reasons].join("\n    ")}`);
-    } else console.log("\nall tests passed");
+    } else console.log(`\nall ${onlyChecks ? "static checks" : "tests"} passed`);
     process.exitCode ??= this.#failed.size > 0 ? 1 : 0;
   }
 
