@@ -6,10 +6,11 @@ USER node
 WORKDIR /home/node
 COPY --chown=node:node . source
 RUN cd source \
- && npm run build \
+ && npm pack \
  && npm ci --omit=dev --ignore-scripts \
  && mkdir ../quorate \
- && mv LICENSE bin dist node_modules package.json proto ../quorate \
+ && tar -xzf quorate-*.tgz -C ../quorate --strip-components=1 \
+ && mv node_modules ../quorate \
  && chmod -R a+rX,go-w ../quorate
 
 FROM ${NODE_IMAGE}

@@ -22,6 +22,7 @@ import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
 import { Application } from "./package/application.mjs";
 import { checkCli } from "./package/check-cli.mjs";
+import { codeBlocksOf, deadLinks, filesIn, linksOf, namedPages, pagesIn } from "./package/check-manual.mjs";
 import { LATE_MODULES, lateModules } from "./package/late-modules.mjs";
 import { ON_FIRST_CALL } from "./package/lazy-loading.mjs";
 import { entryBySpecifier, libraryEntries, manifest, requireTool, root } from "./package/project.mjs";
@@ -54,9 +55,12 @@ process.on("exit", () => rmSync(temporary, { recursive: true, force: true }));
 
 const app = new Application(resolve(keep ?? join(temporary, "from-tarball")));
 const packed = app.run("npm", ["pack", "--json", "--ignore-scripts", "--pack-destination", temporary], { cwd: root });
-const [{ filename, files }] = Object.values(JSON.parse(packed));
+const [{ filename }] = Object.values(JSON.parse(packed));
+// `prepack` is left out, because it would rebuild dist/ while other tests read it.
+app.run("npm", ["run", "postpack", "--pack-destination", temporary], { cwd: root });
 const tarball = join(temporary, filename);
 app.install([tarball]);
+const installed = app.path("node_modules/quorate");
 const sizes = await measureSizes(app.directory);
 
 // Installs the platform-specific packages from which the npm package `node` takes its binary.
@@ -68,10 +72,11 @@ app.install(["--no-bin-links", ...USER_PACKAGES, ...nodePackages]);
 const nodeOf = (role) => app.path(`node_modules/node-${role}/bin/node`);
 
 test("the tarball holds the package's files and licences, and no tests", () => {
-  const paths = files.map(({ path }) => path);
+  const paths = filesIn(installed);
   const belongs = (path) =>
-    /^(bin|deploy\/monitoring|dist|proto)\/|^[^/]+\.(md|json)$|^LICENSE$/.test(path) &&
-    !/\.test\.|\/testing\//.test(path);
+    /^(bin|deploy\/monitoring|dist|docs|examples\/move-task-types|proto)\/|^[^/]+\.(md|json)$|^(LICENSE|llms\.txt)$/.test(
+      path,
+    ) && !/\.test\.|\/testing\/|^docs\/(api|internals)\//.test(path);
   assert.deepEqual(
     paths.filter((path) => !belongs(path)),
     [],
@@ -82,6 +87,34 @@ test("the tarball holds the package's files and licences, and no tests", () => {
   const notices = readFileSync(app.path("node_modules/quorate/dist/THIRD-PARTY-LICENSES.txt"), "utf8");
   for (const name of ["react", "react-dom", "chart.js", "bcryptjs"]) assert.ok(notices.includes(`==== ${name} `), name);
   assert.ok(app.run("npx", ["--no-install", "--", "quorate", "--version"]).includes(manifest.version));
+});
+
+test("the manual and the other files that package.json lists are installed", () => {
+  const listed = manifest.files.filter((entry) => !/^!|^(dist|llms\.txt)$/.test(entry));
+  const tracked = app.run("git", ["ls-files", "--error-unmatch", "--", ...listed], { cwd: root }).split("\n");
+  assert.deepEqual(
+    tracked.filter((path) => existsSync(join(root, path)) && !existsSync(join(installed, path))),
+    tracked.filter((path) => path.startsWith("docs/internals/")),
+  );
+});
+
+test("the installed manual's links, anchors and images resolve, and llms.txt lists every page", () => {
+  assert.deepEqual(deadLinks(installed), []);
+  assert.deepEqual(linksOf(installed, "llms.txt").sort(), pagesIn(installed));
+});
+
+test("the installed pages have the code blocks of the checkout", () => {
+  for (const page of pagesIn(installed))
+    assert.deepEqual(codeBlocksOf(installed, page), codeBlocksOf(root, page), page);
+});
+
+test("every page that a message, a help text or an alert rule names is installed", () => {
+  const named = namedPages(installed);
+  assert.ok(named.includes("docs/backup.md") && named.length >= 5, named.join());
+  assert.deepEqual(
+    named.filter((page) => !existsSync(join(installed, page))),
+    [],
+  );
 });
 
 test("publint and Are the Types Wrong find no problem", () => {

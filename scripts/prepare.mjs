@@ -9,4 +9,10 @@ import { fileURLToPath } from "node:url";
 
 const root = dirname(dirname(fileURLToPath(import.meta.url)));
 const project = process.env.npm_config_local_prefix ?? "";
-if (!existsSync(project) || realpathSync(project) !== root) execSync("npm run build", { cwd: root, stdio: "inherit" });
+if (!existsSync(project) || realpathSync(project) !== root) {
+  const run = (command) => execSync(command, { cwd: root, stdio: "inherit" });
+  run("npm run build");
+  // For a git URL, npm packs a temporary clone in its cache, and does not run `postpack`. Any other directory can hold a
+  // contributor's edits, so it must not be rewritten.
+  if (/[\\/]_cacache[\\/]tmp[\\/]git-clone[^\\/]*$/.test(root)) run("npm run postpack -- --in-place");
+}

@@ -66,6 +66,8 @@ const REQUIRED = [
   // Moves and their seals, backups, repairs and the rotation of credentials.
   ...inFolder("test/operations", ["moving/interrupted", "smoke"]),
   "test/backends/postgres/seal.integration.test.ts",
+  // Packing ships a manual without dead links, and never changes the checkout.
+  "scripts/package/manual.integration.test.mjs",
   ...CHEAP,
 ];
 
