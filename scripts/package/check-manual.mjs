@@ -51,12 +51,16 @@ export function deadLinks(directory) {
   });
 }
 
+/** The simulator's checkers cite their origin for contributors, in a field that is never printed. */
+const CITATION = /\bsource(:| =) "[^"]*"/g;
+
 /** Returns the pages that the package's programs and alert rules name. */
 export function namedPages(directory) {
   const programs = filesIn(directory).filter((path) => /^(bin|deploy|examples)\/|^dist\/.*\.(c?js|json)$/.test(path));
   const named = programs
     .filter((path) => !path.endsWith(".md"))
-    .flatMap((path) => readFileSync(join(directory, path), "utf8").match(/\bdocs\/[\w./-]+\.md\b/g) ?? []);
+    .map((path) => readFileSync(join(directory, path), "utf8").replace(CITATION, ""))
+    .flatMap((text) => text.match(/\bdocs\/[\w./-]+\.md\b/g) ?? []);
   return [...new Set(named)];
 }
 

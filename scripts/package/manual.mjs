@@ -88,7 +88,7 @@ function targetOf(url, page) {
  */
 function sectionsOf(pages) {
   const byFolder = Map.groupBy([...pages.keys()].sort(), (page) => posix.dirname(page));
-  return [...byFolder.keys()].sort().map((folder) => {
+  return Array.from(byFolder.keys(), String).sort().map((folder) => {
     const title = SECTION_BY_FOLDER[folder] ?? posix.basename(folder).replace(/^./, (first) => first.toUpperCase());
     const lines = byFolder.get(folder).map((page) => lineOf(page, pages.get(page)));
     return `## ${title}\n\n${lines.join("\n")}`;
