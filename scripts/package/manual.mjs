@@ -88,11 +88,13 @@ function targetOf(url, page) {
  */
 function sectionsOf(pages) {
   const byFolder = Map.groupBy([...pages.keys()].sort(), (page) => posix.dirname(page));
-  return Array.from(byFolder.keys(), String).sort().map((folder) => {
-    const title = SECTION_BY_FOLDER[folder] ?? posix.basename(folder).replace(/^./, (first) => first.toUpperCase());
-    const lines = byFolder.get(folder).map((page) => lineOf(page, pages.get(page)));
-    return `## ${title}\n\n${lines.join("\n")}`;
-  });
+  return Array.from(byFolder.keys(), String)
+    .sort()
+    .map((folder) => {
+      const title = SECTION_BY_FOLDER[folder] ?? posix.basename(folder).replace(/^./, (first) => first.toUpperCase());
+      const lines = byFolder.get(folder).map((page) => lineOf(page, pages.get(page)));
+      return `## ${title}\n\n${lines.join("\n")}`;
+    });
 }
 
 /** Describes a page by its first sentence, or by its headings if it has no introduction. */
