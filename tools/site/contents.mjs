@@ -131,6 +131,8 @@ export const CONTENTS = [
       "docs/metrics.md",
       "docs/diagnostics.md",
       "docs/scaling.md",
+      "docs/moving-task-types.md",
+      "docs/moving-to-a-broker.md",
       "docs/upgrading.md",
       "docs/choosing-an-engine.md",
       "docs/troubleshooting.md",

@@ -1,7 +1,7 @@
-/** Runs the scripts of docs/scaling.md that move task types to a second store, on members and on PostgreSQL. */
+/** Runs the scripts of docs/moving-task-types.md as they are installed, on members and on PostgreSQL. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
-import { globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { cpSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
@@ -23,6 +23,7 @@ const MOVED = ["mail", "mail/eu/ü b", "render", "digest"];
 /** `mail/0` is the first name after the keys of `mail`. */
 const STAYING = ["mail-daily", "mail/eu", "mail/0", "invoice", "report"];
 const RUNS = 3;
+const INSTALLED = "node_modules/quorate/examples/move-task-types";
 const codec = encrypted({ keys: [{ id: "k", secret: new Uint8Array(32).fill(7) }] });
 
 const eventually = (description, check) => retry(description, check, { withinMs: 60_000 });
@@ -48,15 +49,21 @@ const KINDS = {
   },
 };
 
-/** Saves the manual's scripts in a new directory, with a `quorate` that runs `$AFTER_RESTORE` when it has restored. */
+/**
+ * Copies the scripts into a new project. Its `quorate` runs `$AFTER_RESTORE` when it has restored, and fails if its
+ * arguments match the pattern `$FAIL`.
+ */
 function scripts(t) {
-  const folder = mkdtempSync(join(tmpdir(), "quorate-split-"));
+  const folder = mkdtempSync(join(tmpdir(), "quorate split-"));
   t.after(() => rmSync(folder, { recursive: true, force: true }));
-  const blocks = blocksIn(read("docs/scaling.md"));
-  for (const name of ["check.jq", "split.sh"]) {
-    writeFileSync(join(folder, name), blocks.find(({ prose }) => prose.includes(`Save this as \`${name}\``)).text);
+  for (const path of ["examples/move-task-types/check.jq", "examples/move-task-types/split.sh"]) {
+    cpSync(join(root, path), join(folder, "node_modules/quorate", path));
   }
-  const command = '#!/bin/sh\n"$NODE" "$MAIN" "$@" || exit\nif [ "$1" = restore ]; then eval "$AFTER_RESTORE"; fi\n';
+  const command = `#!/bin/sh
+case "$*" in $FAIL) echo "planned failure" >&2; exit 1;; esac
+"$NODE" "$MAIN" "$@" || exit
+if [ "$1" = restore ]; then eval "$AFTER_RESTORE"; fi
+`;
   writeFileSync(join(folder, "quorate"), command, { mode: 0o755 });
   const env = {
     PATH: `${folder}:${process.env.PATH}`,
@@ -72,11 +79,19 @@ function scripts(t) {
       );
     });
   return {
+    folder,
     run,
-    split: (args, more) => run("bash", ["split.sh", ...args], more),
+    split: (args, more) => run("bash", [`${INSTALLED}/split.sh`, ...args], more),
     backups: () => globSync("before-split-*/backup.jsonl", { cwd: folder }),
     check: async (file, ...types) => {
-      const { code, stdout, stderr } = await run("jq", ["-nr", "-f", "check.jq", file, "--args", ...types]);
+      const { code, stdout, stderr } = await run("jq", [
+        "-nr",
+        "-f",
+        `${INSTALLED}/check.jq`,
+        file,
+        "--args",
+        ...types,
+      ]);
       assert.equal(code, 0, stderr);
       return stdout.split("\n").slice(0, -1);
     },
@@ -201,7 +216,9 @@ for (const [kind, { skip, connect: open, start }] of Object.entries(KINDS)) {
     });
 
     await t.test("one store as both arguments loses nothing", async () => {
-      assert.notEqual((await split([from.url, from.url, ...MOVED])).code, 0);
+      // The script itself refuses equal arguments, so the second is another name of the same store.
+      const alias = from.server ? from.url.replace("postgres:", "postgresql:") : `http://${from.url}`;
+      assert.notEqual((await split([from.url, alias, ...MOVED])).code, 0);
       assert.deepEqual(await contents(old), before);
     });
 
@@ -253,6 +270,83 @@ for (const [kind, { skip, connect: open, start }] of Object.entries(KINDS)) {
     assert.match((await split([from.url, to.url, "mail"])).stderr, /mail has rows in the inbox/);
   });
 }
+
+test("the script stops at the first error, and prints a remedy that works", { skip: missing(JQ) }, async (t) => {
+  const { connect: open, start } = KINDS.members;
+  const { run, split } = scripts(t);
+  const [from, spoiled, to] = [await start(t), await start(t), await start(t)];
+  const names = ["mail", "it's $HOME"];
+  {
+    await using q = await open(from.url);
+    for (const name of [...names, "report"]) await q.tasks.type(name).submit(null);
+    for (const name of ["a", "b"]) await q.schedules.put(name, { task: "report", cron: "0 0 29 2 *" });
+  }
+  await using old = await open(from.url);
+  const before = await contents(old);
+  const stop = async (target, FAIL, remedy) => {
+    const { code, stdout, stderr } = await split([from.url, target.url, ...names], { FAIL });
+    assert.equal(code, 1);
+    assert.doesNotMatch(stdout, /Done/);
+    assert.equal(stderr.match(/planned failure/g)?.length, 1, stderr);
+    assert.match(stderr, remedy);
+    assert.deepEqual(await contents(old), before);
+    return stderr;
+  };
+  await stop(spoiled, "backup *", /has changed neither store/);
+  await stop(spoiled, "schedule remove *", /has not changed the old store. Start no worker on the new one/);
+  const remedy = await stop(to, "del task/mail// --prefix *", /Do not empty the new store/);
+
+  for (const command of remedy.match(/^ {2}quorate del .*/gm)) {
+    assert.equal((await run("bash", ["-c", `${command} --endpoints "$OLD"`], { OLD: from.url })).code, 0);
+  }
+  await using fresh = await open(to.url);
+  const moves = ([key]) => names.some((name) => key.startsWith(`task/${name}//`));
+  assert.deepEqual(await contents(fresh), new Map([...before].filter(moves)));
+  assert.deepEqual(await contents(old), new Map([...before].filter((entry) => !moves(entry))));
+});
+
+test("the scripts refuse wrong arguments and missing tools before they do anything", {
+  skip: missing(JQ),
+}, async (t) => {
+  const { folder, run, split } = scripts(t);
+  const refuses = async (running, message) => {
+    const { code, stdout, stderr } = await running;
+    assert.deepEqual({ code, stdout }, { code: 2, stdout: "" }, stderr);
+    assert.match(stderr, message);
+    assert.doesNotMatch(stderr, /secret/);
+    assert.deepEqual(globSync("before-split-*", { cwd: folder }), []);
+  };
+  const stub = (name, text) => writeFileSync(join(folder, name), `#!/bin/sh\n${text}\n`, { mode: 0o755 });
+  // If a check is missing, this command still reaches no store.
+  stub("quorate", '[ "$1" = --version ]');
+  await refuses(split([]), /arguments are missing/);
+  await refuses(split(["old", "new"]), /arguments are missing/);
+  await refuses(split(["", "new", "mail"]), /an argument is empty/);
+  await refuses(split(["old", "new", "mail", ""]), /an argument is empty/);
+  await refuses(split(["secret", "secret", "mail"]), /OLD and NEW are the same/);
+  await refuses(split(["old", "new", "mail", "--password=secret"]), /--password looks like an option/);
+
+  const check = (...args) => run("jq", ["-nr", "-f", `${INSTALLED}/check.jq`, "file", "--args", ...args]);
+  for (const text of ["", "text", '{"revision":1}']) {
+    writeFileSync(join(folder, "file"), text);
+    await refuses(check("mail"), /not a backup/);
+  }
+  await refuses(check(), /no task type is given/);
+
+  const tools = { quorate: /node_modules\/\.bin to PATH/, sort: /install GNU coreutils/, jq: /install jq 1\.6/ };
+  for (const [tool, remedy] of Object.entries(tools)) {
+    stub(tool, "exit 127");
+    await refuses(split(["old", "new", "mail"]), remedy);
+  }
+  rmSync(join(folder, INSTALLED, "check.jq"));
+  await refuses(split(["old", "new", "mail"]), /keep check\.jq in the directory of split\.sh/);
+});
+
+test("the manual's commands name the installed scripts, and the package includes them", () => {
+  const commands = blocksIn(read("docs/moving-task-types.md")).map(({ text }) => text);
+  assert.deepEqual(commands.join("").match(/\S+\.(jq|sh)\b/g), [`${INSTALLED}/check.jq`, `${INSTALLED}/split.sh`]);
+  assert.ok(JSON.parse(read("package.json")).files.includes("examples/move-task-types"));
+});
 
 test("the check finds relations of finished and released tasks, and unfinished transactions", {
   skip: missing(JQ),
