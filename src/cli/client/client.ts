@@ -63,7 +63,8 @@ export class ClusterClient {
   async connect(): Promise<void> {
     await this.#withFailover(
       async () => undefined,
-      () => false,
+      // The only request is the login, which is safe to repeat.
+      () => true,
     );
   }
 
