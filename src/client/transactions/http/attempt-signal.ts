@@ -40,6 +40,8 @@ function follow(parent: AbortSignal, controller: AbortController): () => void {
   };
 }
 
-function abortFollowers(this: AbortSignal): void {
-  for (const controller of followers.get(this) ?? []) controller.abort(this.reason);
+/** `this` is not the signal on Cloudflare Workers with an older compatibility date. */
+function abortFollowers(event: Event): void {
+  const parent = event.target as AbortSignal;
+  for (const controller of followers.get(parent) ?? []) controller.abort(parent.reason);
 }
