@@ -46,8 +46,9 @@ export function databaseErrorIn(error: unknown, transaction: TransactionName): s
   return failure && excerpt(failure.message);
 }
 
-/** Shortens an error's text for the audit log. */
-export function excerpt(text: string): string {
+/** Shortens an error's text for the audit log, and omits the statement's parameters that Drizzle appends. */
+export function excerpt(message: string): string {
+  const text = message.replace(/\nparams: .*/s, "");
   return text.length > MAX_TEXT ? `${text.slice(0, MAX_TEXT - 1)}…` : text;
 }
 
