@@ -1,25 +1,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { eventually } from "../../support/eventually.ts";
+import { TTL_MS } from "./load.ts";
 import { blocksOf } from "./manual.ts";
-import { type Namespace, WAIT } from "./namespace.ts";
+import { WAIT } from "./namespace.ts";
 import { scenario } from "./scenario.ts";
-
-/** The default TTL of a session. */
-const TTL_MS = 10_000;
-
-/** The members' pods, the leader's first. */
-function leaderFirst(k8s: Namespace) {
-  const find = async () => {
-    const pods = await k8s.members();
-    for (const pod of pods) {
-      const metrics = await (await fetch(`http://${pod.status.podIP}:2381/metrics`)).text();
-      if (/^etcd_server_is_leader 1$/m.test(metrics)) return [pod, ...pods.filter((other) => other !== pod)];
-    }
-    return assert.fail("no member leads");
-  };
-  return eventually("a member leads", find, WAIT);
-}
 
 scenario("the disruption budget allows one eviction at a time", async ({ k8s, startLoad }) => {
   const evict = ({ metadata: { name } }) => {
@@ -33,7 +18,7 @@ scenario("the disruption budget allows one eviction at a time", async ({ k8s, st
   await k8s.install();
   const load = await startLoad();
   await budgetIsFree();
-  const [leader, follower] = await leaderFirst(k8s);
+  const [leader, follower] = await k8s.leaderFirst();
   await evict(leader);
   await assert.rejects(evict(follower), /would violate the pod's disruption budget/);
   await load.progress();
@@ -69,15 +54,15 @@ scenario("the manual replaces a lost volume", async ({ k8s, startLoad, connect }
   await load.assertStored(await connect({ endpoint: `quorate-2.${k8s.endpoint()}` }));
 });
 
-scenario("clients keep their locks when a follower's node goes silent", async ({ k8s, startLoad }) => {
+scenario("clients keep their locks when a follower's pod goes silent", async ({ k8s, startLoad }) => {
   await k8s.install();
   // Enough clients that some are connected to each member.
   const load = await startLoad({ clients: 18 });
-  const [, { metadata, status }] = await leaderFirst(k8s);
-  // Nothing resets the pod's connections. The rules exist only in the cluster's network namespace.
+  const [, { metadata, spec, status }] = await k8s.leaderFirst();
+  // Nothing resets the pod's connections. The rules exist only in its node's network namespace.
+  const iptables = ["on-node", spec.nodeName, "iptables", "-w", "-t", "raw"];
   const dropPackets = async (action) => {
-    for (const side of ["-s", "-d"])
-      await k8s.run("iptables", "-w", "-t", "raw", action, "PREROUTING", side, status.podIP, "-j", "DROP");
+    for (const side of ["-s", "-d"]) await k8s.run(...iptables, action, "PREROUTING", side, status.podIP, "-j", "DROP");
   };
   await dropPackets("-I");
   try {

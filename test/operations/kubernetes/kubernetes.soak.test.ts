@@ -34,7 +34,7 @@ async function machineSettings() {
   };
 }
 
-describe("a single-node Kubernetes cluster", { skip: missingForKubernetes() }, () => {
+describe("a Kubernetes cluster with three nodes", { skip: missingForKubernetes() }, () => {
   let settings;
   let cluster;
   let exited;
@@ -67,19 +67,22 @@ describe("a single-node Kubernetes cluster", { skip: missingForKubernetes() }, (
   }
 
   it("has no route out", async () => {
-    const ip = async (...args) => JSON.parse(await inCluster("ip", "-json", "-details", ...args));
-    for (const { dst, dev, gateway } of await ip("route", "show", "table", "all")) {
-      assert.match(dst, /^(10\.244\.0\.|10\.96\.0\.|127\.|::1$|fe80:|ff00:)/);
-      assert.match(dev, /^(lo$|cni0$|veth)/);
-      assert.equal(gateway, undefined);
+    const ip = async (where, ...args) => JSON.parse(await inCluster(...where, "ip", "-json", "-details", ...args));
+    async function linksOf(...where) {
+      // The kernel adds some tunnel devices to every namespace, and leaves them down.
+      const links = (await ip(where, "link", "show", "up")).filter(({ ifname }) => ifname !== undefined);
+      const isOfPod = ({ master, linkinfo }) => master === "cni0" && linkinfo.info_kind === "veth";
+      return links.flatMap((link) => (isOfPod(link) ? [] : [link.ifname])).sort();
     }
-    // The kernel adds some tunnel devices to every namespace, and leaves them down.
-    const links = (await ip("link", "show", "up")).filter(({ ifname }) => ifname !== undefined);
-    const isOfPod = ({ master, linkinfo }) => master === "cni0" && linkinfo.info_kind === "veth";
-    assert.deepEqual(
-      links.filter((link) => !isOfPod(link)).map(({ ifname }) => ifname),
-      ["lo", "cni0"],
-    );
+    for (const { dst, dev, gateway } of await ip([], "route", "show", "table", "all")) {
+      assert.match(dst, /^(10\.24[45]\.[0-3]\.|10\.96\.0\.|127\.|::1$|fe80:|ff00:)/);
+      assert.match(dev, /^(lo|control|node-\d)$/);
+      if (gateway !== undefined) assert.match(gateway, /^10\.245\.[1-3]\.2$/);
+    }
+    const nodes = ["node-1", "node-2", "node-3"];
+    assert.deepEqual(await linksOf(), ["control", "lo", ...nodes]);
+    // A node's only link leads to the router.
+    for (const node of nodes) assert.deepEqual(await linksOf("on-node", node), ["cni0", "eth0", "lo"]);
     assert.equal(await inCluster("cat", "/etc/resolv.conf"), "nameserver 10.244.0.1\n");
     assert.doesNotMatch(readFileSync(join(folder, "Corefile"), "utf8"), /forward/);
   });

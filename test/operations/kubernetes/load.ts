@@ -6,7 +6,10 @@ import { monitorEventLoopDelay } from "node:perf_hooks";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Quorate } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import { CURRENT, type Namespace, WAIT } from "./namespace.ts";
+import { CURRENT, type Namespace, type Version, WAIT } from "./namespace.ts";
+
+/** The default TTL of a session. */
+export const TTL_MS = 10_000;
 
 export interface ClientOptions {
   /** Use mTLS, with the files that the manual's commands have written to `certs`. */
@@ -16,7 +19,7 @@ export interface ClientOptions {
   /** Default: the address that the manual advises. */
   readonly endpoint?: string;
   /** The version whose client to use. Default: `CURRENT`. */
-  readonly version?: typeof CURRENT;
+  readonly version?: Version;
 }
 
 export interface LoadOptions extends ClientOptions {

@@ -12,11 +12,25 @@ function variable(name: string): string {
 }
 
 export const RUN: string = variable("RUN");
-/** A version's chart, and the folder with the package of its image. */
-export const CURRENT = { chart: join(ROOT, "deploy/helm/quorate"), image: variable("IMAGE") };
-export const RELEASED = { chart: join(variable("RELEASED"), "deploy/helm/quorate"), image: variable("RELEASED_IMAGE") };
+export const NODES: readonly string[] = variable("NODES").split(" ");
+
+export interface Version {
+  /** The tag of its image. */
+  readonly tag: string;
+  readonly chart: string;
+  /** The folder with the package of its image. */
+  readonly image: string;
+}
+
+function versionOf(checkout: string, image: string): Version {
+  return { tag: basename(image).split("-")[1], chart: join(checkout, "deploy/helm/quorate"), image };
+}
+
+export const CURRENT: Version = versionOf(ROOT, variable("IMAGE"));
+export const V0_8: Version = versionOf(variable("CHECKOUT_0_8"), variable("IMAGE_0_8"));
+export const V0_9: Version = versionOf(variable("CHECKOUT_0_9"), variable("IMAGE_0_9"));
 export const WAIT = { withinMs: 60_000, everyMs: 1_000 };
-/** Lets several releases fit on the node. The limits stay as they are. */
+/** Lets several releases fit on the nodes. The limits stay as they are. */
 export const SMALL_REQUESTS = { resources: { requests: { cpu: "100m", memory: "128Mi" } } };
 
 const TIMEOUT_MS = 600_000;
@@ -25,21 +39,39 @@ export class Namespace {
   readonly name: string;
   /** The working directory of all commands. Its `deploy` is the checkout's. */
   readonly directory: string;
+  readonly #kubeconfig: string;
 
-  constructor(name: string) {
+  constructor(name: string, user = "administrator") {
     this.name = name;
     this.directory = join(RUN, "scenarios", name);
+    this.#kubeconfig = join(this.directory, `${user}.kubeconfig`);
   }
 
   async create(): Promise<void> {
     mkdirSync(this.directory, { recursive: true });
     symlinkSync(join(ROOT, "deploy"), join(this.directory, "deploy"));
-    const config = JSON.parse(readFileSync(variable("KUBECONFIG"), "utf8"));
-    config.contexts[0].context.namespace = this.name;
-    this.write("kubeconfig", JSON.stringify(config));
+    this.#writeKubeconfig();
     await this.kubectl("create", "namespace", this.name);
     await this.kubectl("label", "namespace", this.name, "pod-security.kubernetes.io/enforce=restricted");
     await eventually("the service account exists", () => this.kubectl("get", "serviceaccount/default"), WAIT);
+  }
+
+  /** Returns this namespace for a user who has only the Role that the manual prints. */
+  async deployer(): Promise<Namespace> {
+    const file = this.write("role.yaml", blocksOf("Permissions", "yaml")[0]);
+    const { kind, metadata } = JSON.parse(await this.kubectl("create", `--filename=${file}`, "--output=json"));
+    assert.equal(kind, "Role");
+    await this.kubectl("create", "rolebinding", "deployer", `--role=${metadata.name}`, "--user=deployer");
+    const deployer = new Namespace(this.name, "deployer");
+    deployer.#writeKubeconfig({ as: "deployer" });
+    return deployer;
+  }
+
+  #writeKubeconfig(impersonation: { as?: string } = {}): void {
+    const config = JSON.parse(readFileSync(variable("KUBECONFIG"), "utf8"));
+    config.contexts[0].context.namespace = this.name;
+    Object.assign(config.users[0].user, impersonation);
+    writeFileSync(this.#kubeconfig, JSON.stringify(config), { mode: 0o600 });
   }
 
   /** Deletes the namespace, and makes its volumes available again. */
@@ -56,7 +88,7 @@ export class Namespace {
 
   /** Resolves with the standard output. If the command fails, the error's message has both outputs. */
   async run(...argv: string[]): Promise<string> {
-    const env = { KUBECONFIG: join(this.directory, "kubeconfig") };
+    const env = { KUBECONFIG: this.#kubeconfig };
     return (await output("env", [`--chdir=${this.directory}`, ...argv], { env, timeoutMs: TIMEOUT_MS })).trim();
   }
 
@@ -81,8 +113,9 @@ export class Namespace {
     for (const [word, value] of Object.entries(placeholders)) {
       script = script.replaceAll(new RegExp(`\\b${RegExp.escape(word)}\\b`, "g"), () => value);
     }
-    // The image is already built, and the cluster has no registry: a push gives the node's image that name.
-    const docker = `docker() { [ "$1" = build ] || ctr -n k8s.io images tag --force "docker.io/library/\${2##*/}" "$2"; }`;
+    // The image is already built, and the cluster has no registry: a push gives the nodes' image that name.
+    const tag = `on-node $node ctr -n k8s.io images tag --force "docker.io/library/\${2##*/}" "$2"`;
+    const docker = `docker() { [ "$1" = build ] || for node in $NODES; do ${tag}; done; }`;
     return await this.run("bash", "-euo", "pipefail", "-c", `${docker}\n${script}`);
   }
 
@@ -93,7 +126,7 @@ export class Namespace {
 
   /** Installs the release `quorate` with `SMALL_REQUESTS`, waits for its pods, and returns Helm's notes. */
   async install(values: object = {}, version = CURRENT): Promise<string> {
-    if (version !== CURRENT) await importImage(version.image);
+    if (version !== CURRENT) await importImage(version);
     const files = [SMALL_REQUESTS, values].map((one, at) => this.write(`values-${at}.json`, JSON.stringify(one)));
     const notes = await this.helm("install", "quorate", version.chart, ...files.map((file) => `--values=${file}`));
     await this.rolledOut();
@@ -111,6 +144,19 @@ export class Namespace {
     return (await this.get("pods", `--selector=${selector}`)).items;
   }
 
+  /** The members' pods, the leader's first. */
+  leaderFirst(): Promise<V1Pod[]> {
+    const find = async (): Promise<V1Pod[]> => {
+      const pods = await this.members();
+      for (const pod of pods) {
+        const metrics = await (await fetch(`http://${pod.status.podIP}:2381/metrics`)).text();
+        if (/^etcd_server_is_leader 1$/m.test(metrics)) return [pod, ...pods.filter((other) => other !== pod)];
+      }
+      return assert.fail("no member leads");
+    };
+    return eventually("a member leads", find, WAIT);
+  }
+
   /** The address that the manual gives to clients. */
   endpoint(release = "quorate"): string {
     return `${release}-peers.${this.name}.svc.cluster.local:2379`;
@@ -123,9 +169,11 @@ export class Namespace {
   }
 }
 
-async function importImage(image: string): Promise<void> {
-  const [, version] = basename(image).split("-");
-  const images = await output("ctr", ["--namespace=k8s.io", "images", "list", "--quiet"]);
-  if (images.includes(`docker.io/library/quorate:${version}\n`)) return;
-  await output("ctr", ["--namespace=k8s.io", "images", "import", `${image}.tar`], { timeoutMs: TIMEOUT_MS });
+async function importImage({ tag, image }: Version): Promise<void> {
+  for (const node of NODES) {
+    const images = (...args: string[]): Promise<string> =>
+      output("on-node", [node, "ctr", "--namespace=k8s.io", "images", ...args], { timeoutMs: TIMEOUT_MS });
+    const names = await images("list", "--quiet");
+    if (!names.includes(`docker.io/library/quorate:${tag}\n`)) await images("import", `${image}.tar`);
+  }
 }

@@ -1,5 +1,5 @@
 /** What the cluster needs from the machine. */
-import { missingHistory, V0_8 } from "../../release/releases.ts";
+import { missingHistory, V0_9 } from "../../release/releases.ts";
 import { missing, type Program } from "../../support/programs.ts";
 
 /** Not every CI machine has these, so they skip the tests there too. */
@@ -32,7 +32,7 @@ const REQUIRED: readonly Program[] = [
     "run modprobe br_netfilter",
     "unshare --net test -e /proc/sys/net/bridge/bridge-nf-call-iptables",
   ),
-  // The scheduler needs capacity for the requests of the chart's three members.
+  // For the control plane, three nodes and up to six members.
   feature("8 GB of memory", "use a larger machine", "awk '/^MemTotal/ { exit $2 < 7500000 }' /proc/meminfo"),
   { name: "containerd and its tools", package: PACKAGES, probe: ["dpkg", "--status", ...PACKAGES.split(" ")] },
   { name: "micromamba", advice: "install it on the PATH", probe: ["micromamba", "--version"] },
@@ -51,5 +51,5 @@ const REQUIRED: readonly Program[] = [
 
 /** Returns the reason to skip the tests, or false. */
 export function missingForKubernetes(): string | false {
-  return REQUIRED.reduce<string | false>((reason, one) => reason || missing(one), false) || missingHistory(V0_8[0]);
+  return REQUIRED.reduce<string | false>((reason, one) => reason || missing(one), false) || missingHistory(V0_9[0]);
 }

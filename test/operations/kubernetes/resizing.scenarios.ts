@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../support/eventually.ts";
 import { blocksOf } from "./manual.ts";
-import { CURRENT, RELEASED, WAIT } from "./namespace.ts";
+import { CURRENT, V0_8, WAIT } from "./namespace.ts";
 import { scenario } from "./scenario.ts";
 
 const UPGRADE = ["upgrade", "quorate", CURRENT.chart, "--reuse-values"];
@@ -29,7 +29,7 @@ const incarnations = async (k8s) =>
 
 scenario("a release that 0.8 installed goes from 3 to 5 to 3 members, and restarts none", async (test) => {
   const { k8s, startLoad } = test;
-  await k8s.install({}, RELEASED);
+  await k8s.install({}, V0_8);
   await k8s.helm(...UPGRADE);
   await k8s.rolledOut();
   const load = await startLoad();
@@ -86,4 +86,20 @@ scenario("the volumes grow without a restart, and a replaced one has the new siz
   await k8s.kubectl("wait", "--for=create", "--for=condition=Ready", "pod/quorate-2", "--timeout=5m");
   await assertVoters(k8s, 3);
   assert.equal(await size("data-quorate-2"), "16Gi");
+});
+
+scenario("the volumes grow without a restart after an earlier rollout restart", async ({ k8s, startLoad }) => {
+  await k8s.shell(blocksOf("Installing the Helm chart")[0]);
+  await k8s.shell(blocksOf("Upgrades and restarts")[0]);
+  await startLoad();
+  const before = await incarnations(k8s);
+  await k8s.follow("Growing the volumes");
+  // This returns only when every pod has the new StatefulSet's template, so no restart is still to come.
+  await k8s.rolledOut();
+  assert.deepEqual(await incarnations(k8s), before);
+  const { spec } = await k8s.get("statefulset/quorate");
+  assert.equal(spec.updateStrategy.type, "RollingUpdate");
+  assert.equal(spec.volumeClaimTemplates[0].spec.resources.requests.storage, "16Gi");
+  // If the manual's commands had left a field with another owner, Helm would refuse to change it.
+  await k8s.helm(...UPGRADE, "--set=image.pullPolicy=Never");
 });

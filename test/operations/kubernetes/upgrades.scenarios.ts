@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { eventually } from "../../support/eventually.ts";
 import { blocksOf } from "./manual.ts";
-import { CURRENT, RELEASED, WAIT } from "./namespace.ts";
+import { CURRENT, V0_8, WAIT } from "./namespace.ts";
 import { scenario } from "./scenario.ts";
 
 const UPGRADE = ["upgrade", "quorate", CURRENT.chart, "--reuse-values"];
@@ -9,8 +9,8 @@ const containersOf = async (k8s) => (await k8s.members()).map(({ spec }) => spec
 
 scenario("an upgrade from 0.8 and a rollback to it keep the quota, the writes and the locks", async (test) => {
   const { k8s, startLoad } = test;
-  await k8s.install({ resources: { limits: { memory: "1Gi" } } }, RELEASED);
-  await startLoad({ version: RELEASED, clients: 3 });
+  await k8s.install({ resources: { limits: { memory: "1Gi" } } }, V0_8);
+  await startLoad({ version: V0_8, clients: 3 });
   await startLoad({ clients: 3 });
   assert.match(await k8s.helm(...UPGRADE), /has been bootstrapped.*can crash together/s);
   await k8s.rolledOut();

@@ -1,23 +1,28 @@
 #!/usr/bin/env bash
 # with-kubernetes.sh COMMAND...
-# Runs COMMAND in a new single-node Kubernetes cluster, which ends with it. See README.md.
+# Runs COMMAND in a new Kubernetes cluster with three nodes, which ends with it. See README.md.
 # This script builds the images and creates the cgroups and namespaces. start-cluster.sh runs inside them.
-set -euo pipefail
+set -euo pipefail; shopt -s inherit_errexit
 [ $# -ge 1 ] || { echo "usage: $0 COMMAND..." >&2; exit 2; }
 here=$(dirname "$(realpath "$0")"); checkout=$(realpath "$here/../../..")
 source "$here/state.sh"
 
-# The release that the scenarios upgrade from: 0.8.
-RELEASED=$STATE/released-b6b928be
-if [ ! -d "$RELEASED" ]; then
-  unpacked=$(mktemp -d "$RELEASED.XXXXXX")
-  git -C "$checkout" archive "${RELEASED##*-}" | tar -xC "$unpacked"
-  mv -T "$unpacked" "$RELEASED"
-fi
-RELEASED_IMAGE=$("$here/build-image.sh" "$RELEASED")
+# Prints the folder with the files of a commit.
+check_out() {
+  local folder=$STATE/released-$1 unpacked
+  if [ ! -d "$folder" ]; then
+    unpacked=$(mktemp -d "$folder.XXXXXX")
+    git -C "$checkout" archive "$1" | tar -xC "$unpacked"
+    mv -T "$unpacked" "$folder"
+  fi
+  echo "$folder"
+}
+# The releases that the scenarios upgrade from.
+CHECKOUT_0_8=$(check_out b6b928be); IMAGE_0_8=$("$here/build-image.sh" "$CHECKOUT_0_8")
+CHECKOUT_0_9=$(check_out b14e5d98); IMAGE_0_9=$("$here/build-image.sh" "$CHECKOUT_0_9")
 IMAGE=${QUORATE_TEST_IMAGE:-$("$here/build-image.sh" "$checkout")}; IMAGE=$(realpath -m "${IMAGE%.tar}")
 [ -e "$IMAGE.tar" ] || { echo "$IMAGE.tar does not exist: set QUORATE_TEST_IMAGE to an archive in $STATE/images" >&2; exit 2; }
-export STATE RUN IMAGE RELEASED RELEASED_IMAGE
+export STATE RUN IMAGE {CHECKOUT,IMAGE}_0_{8,9}
 
 # Removes the cgroups and the files of the cluster in the given folder, which has ended.
 remove() {
