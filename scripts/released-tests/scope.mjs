@@ -11,6 +11,8 @@ const OUT_OF_SCOPE = [
   /^test\/replica\/simulation\//,
   // These install the repository's HEAD, and expect the version of their own checkout.
   /^test\/frameworks\/(git-install|package-managers)\./,
+  // These test their own checkout's chart, manual and image, whose build cannot reach the working tree.
+  /^test\/operations\/kubernetes\//,
   // Tests of pages of the manual. `flag-defaults.test.ts` compares the defaults in the configuration reference.
   /\/(errors-page|serve\/reference)\.test\./,
   // The simulator in the layout of e0cf9c7.
