@@ -73,16 +73,16 @@ DO $$ BEGIN
   PERFORM setval(${until}, ${NOW} + ${BROADCAST_SECONDS}) WHERE EXISTS (SELECT FROM ${s}.server_start);
 END $$;
 
--- Makes this session listen on a channel of its own, whose name stays in the server. The session keeps the advisory lock
--- of its ID, which shows that it is alive. Any role can use any channel, so the name is the only protection.
-CREATE FUNCTION ${s}.open_channel(id bigint) RETURNS void LANGUAGE plpgsql AS $$
+-- Makes this session listen on a channel of its own, whose name stays in the server. Any role can use any channel, so the
+-- name is the only protection.
+CREATE FUNCTION ${s}.open_channel() RETURNS void LANGUAGE plpgsql AS $$
 DECLARE
   -- pg_stat_statements would show the nested LISTEN to monitoring roles.
   is_secret bool := current_setting('pg_stat_statements.track', true) IS DISTINCT FROM 'all'
     OR current_setting('pg_stat_statements.track_utility', true) = 'off';
   channel text := CASE WHEN is_secret THEN '${SECRET_CHANNEL}' ELSE 'quorate_open_' END || replace(gen_random_uuid()::text, '-', '');
 BEGIN
-  PERFORM pg_advisory_lock(id), set_config('quorate.channel', channel, false);
+  PERFORM set_config('quorate.channel', channel, false);
   EXECUTE format('LISTEN %I', channel);
 END $$;
 
@@ -92,9 +92,11 @@ CREATE PROCEDURE ${s}.set_interests(id bigint, is_first bool, replaced bytea[], 
 BEGIN
   ${USE_READ_COMMITTED}
   PERFORM set_config('synchronous_commit', 'off', true);
-  IF is_first THEN PERFORM ${s}.open_channel(id); END IF;
+  IF is_first THEN PERFORM ${s}.open_channel(); END IF;
   DELETE FROM ${s}.interest WHERE listener = id AND prefix = ANY (replaced);
   INSERT INTO ${s}.interest SELECT id, current_setting('quorate.channel'), * FROM unnest(prefixes, starts, ends, needles);
+  -- The session keeps this lock, which shows that it is alive. A rollback would not release it, so it comes last.
+  IF is_first THEN PERFORM pg_advisory_lock(id); END IF;
   is_secret := starts_with(current_setting('quorate.channel'), '${SECRET_CHANNEL}');
 END $$;
 
