@@ -261,9 +261,14 @@ export function taskIdOf({ envelope, payload }: StoredMessage): string | undefin
   }
 }
 
+/** Whether a stored record is that of an unfinished task. */
+export function isOpenValue(value: ByteString): boolean {
+  return value.startsWith('{"state":"open"');
+}
+
 /** Whether a stored record is that of the unfinished task with this message. */
 export function isRecordOf(value: ByteString, messageId: ByteString): boolean {
-  return value.startsWith('{"state":"open"') && /"token":"([^"]*)"/.exec(value)?.[1] === messageId;
+  return isOpenValue(value) && /"token":"([^"]*)"/.exec(value)?.[1] === messageId;
 }
 
 /** Returns a stored message with changed fields, or unchanged if it cannot be read. */

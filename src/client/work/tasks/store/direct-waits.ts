@@ -3,13 +3,15 @@
  *
  * The event of a task's ending includes its open record, and so its message ID, which ends in this client's random suffix.
  * One subscription to that suffix therefore covers all of them. When in doubt, a waiter reads its record, or uses the watch.
+ * If it reads too late, because the task has since been removed or retried, it finds the outcome in the store's history.
  */
 import type { ByteString, KeyValue, WatchEvent } from "../../../../shared/wire/kv.ts";
+import { clusterGeneration } from "../../../connection/cluster-change.ts";
 import type { Store, Subscription } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { STAMP_LENGTH } from "../../../kv/ordered-ids.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
-import { decodeRecord, isRecordOf } from "../state/format.ts";
+import { decodeRecord, isOpenValue, isRecordOf } from "../state/format.ts";
 import type { TaskKeys } from "../state/keys.ts";
 import type { FinishedRecord } from "../state/record.ts";
 import { awaitedAt } from "./outcome.ts";
@@ -31,6 +33,8 @@ type Change = KeyValue | "read" | "watch";
 export interface DirectWait extends Disposable {
   readonly key: ByteString;
   readonly messageId: ByteString;
+  /** A point in the store's history before the submission. */
+  readonly since: { readonly generation: number; readonly revision: number };
   /** Not `PromiseWithResolvers`, which a program that compiles for ES2022 lacks. */
   change: { readonly promise: Promise<Change>; readonly resolve: (change: Change) => void };
   state: "submitting" | "submitted" | "taken";
@@ -64,6 +68,7 @@ export class DirectWaits {
     const wait: DirectWait = {
       key,
       messageId,
+      since: { generation: clusterGeneration(this.#store), revision: this.#subscription?.seenRevision() ?? 0 },
       change: Promise.withResolvers(),
       state: "submitting",
       [Symbol.dispose]: () => void (this.#waits.get(key) === wait && this.#waits.delete(key)),
@@ -96,11 +101,14 @@ export class DirectWaits {
       const { promise, resolve } = wait.change;
       const timer = clock.after(READ_MS, () => resolve("read"), true);
       const found = await ctx.race(promise).finally(() => timer.cancel());
-      if (found === "watch" || (found === "read" && this.#subscription?.isActive() !== true)) return null;
+      if (found === "watch") return null;
       wait.change = Promise.withResolvers();
-      const kv = found === "read" ? await ctx.race(this.#read(key)) : found;
+      const kv = found === "read" ? await ctx.race(this.#read(wait, ctx)) : found;
       if (kv === undefined) return null;
-      if (isRecordOf(kv.value, messageId)) continue;
+      if (isRecordOf(kv.value, messageId)) {
+        if (this.#subscription?.isActive() === true) continue;
+        return null;
+      }
       // As after an eager start, a worker of this client first updates its counts and calls its listeners.
       await new Promise<void>((done) => clock.soon(done));
       const record = decodeRecord(key, kv.value);
@@ -110,12 +118,29 @@ export class DirectWaits {
     return null;
   }
 
-  /** The watch reports a failure, or outlasts it. */
-  #read(key: ByteString): Promise<KeyValue | undefined> {
-    return this.#store.range(rangeRequest(key)).then(
-      ({ kvs }) => kvs[0],
-      () => undefined,
-    );
+  /** Returns the task's open record, or the one that has replaced it. Never rejects: the shared watch reports a lasting failure. */
+  async #read(wait: DirectWait, ctx: OperationContext): Promise<KeyValue | undefined> {
+    const kv = (await this.#store.range(rangeRequest(wait.key)).catch(() => null))?.kvs[0];
+    if (kv !== undefined && (isRecordOf(kv.value, wait.messageId) || !isOpenValue(kv.value))) return kv;
+    return await this.#findSuccessor(wait, ctx).catch(() => undefined);
+  }
+
+  /** Waits for the first write since the submission that replaces the open record. Returns undefined if that is a deletion. */
+  async #findSuccessor({ key, messageId, since }: DirectWait, ctx: OperationContext): Promise<KeyValue | undefined> {
+    if (ctx.isDone || since.generation !== clusterGeneration(this.#store)) return undefined;
+    const request = {
+      key,
+      rangeEnd: "",
+      startRevision: since.revision + 1,
+      prevKv: true,
+      without: [],
+      progress: false,
+    };
+    for await (const { events } of this.#store.watch(request, { signal: ctx.signal })) {
+      const event = events.find((each) => endsRecord(each, messageId));
+      if (event !== undefined) return event.type === "put" ? event.kv : undefined;
+    }
+    return undefined;
   }
 
   #subscribe(needle: ByteString): void {
@@ -146,10 +171,14 @@ export class DirectWaits {
     for (const { change } of this.#waits.values()) change.resolve("read");
   }
 
-  #onEvent({ type, kv, prevKv }: WatchEvent, isCertain: boolean): void {
+  #onEvent(event: WatchEvent, isCertain: boolean): void {
+    const { type, kv } = event;
     const wait = this.#waits.get(kv.key);
     if (wait === undefined || isRecordOf(kv.value, wait.messageId)) return;
-    if (type === "put" && isRecordOf(prevKv?.value ?? "", wait.messageId)) wait.change.resolve(isCertain ? kv : "read");
-    else wait.change.resolve("watch");
+    wait.change.resolve(isCertain && type === "put" && endsRecord(event, wait.messageId) ? kv : "read");
   }
+}
+
+function endsRecord({ kv, prevKv }: WatchEvent, messageId: ByteString): boolean {
+  return isRecordOf(prevKv?.value ?? "", messageId) && !isRecordOf(kv.value, messageId);
 }
