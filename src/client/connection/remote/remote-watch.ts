@@ -104,7 +104,10 @@ export class RemoteWatch implements Watch {
     if (this.#early.has(nameOf(event))) return;
     this.#early.add(nameOf(event));
     const delivered = this.request.prevKv ? event : { ...event, prevKv: null };
-    this.#push({ revision, events: [delivered] }, OVERHEAD_BYTES + sizeOf(delivered));
+    // The events of a write arrive one by one. A worker that saw only the first would claim it before a more urgent task.
+    const last = this.#queue.at(-1)?.revision === revision ? this.#queue.pop() : undefined;
+    const bytes = sizeOf(delivered) + (last === undefined ? OVERHEAD_BYTES : 0);
+    this.#push({ revision, events: [...(last?.events ?? []), delivered] }, bytes);
   }
 
   /** Records that all events up to and including `revision` have been received. */
