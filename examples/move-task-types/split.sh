@@ -42,6 +42,7 @@ remedy="Stopped: this run has changed neither store. Correct the error above, an
 
 file=$(mktemp -d "$PWD/before-split-XXXXXX")/backup.jsonl
 quorate backup "$file" --endpoints "$old"
+echo "The backup holds all data of the old store, and stays even if this run stops: $file"
 problems=$(jq -nr -f "$check" "$file" --args "${types[@]}")
 if [ -n "$problems" ]; then
   remedy="Stopped: this run has changed neither store. Correct the following, and run the script again:
@@ -57,10 +58,10 @@ quorate restore "$file" --endpoints "$new"
 from=$'\001'
 printf '%s\0' schedule// "${prefixes[@]}" | LC_ALL=C sort -zu | {
   while IFS= read -r -d '' kept; do
-    quorate del "$from" "$kept" --endpoints "$new" </dev/null
+    quorate del "$from" "$kept" --endpoints "$new" </dev/null >/dev/null
     from=${kept%/}0
   done
-  quorate del "$from" --from-key --endpoints "$new"
+  quorate del "$from" --from-key --endpoints "$new" >/dev/null
 }
 remove_schedules "$new" false
 
@@ -78,7 +79,7 @@ $(printf '  quorate del %q --prefix\n' "${prefixes[@]}")
   quorate schedule remove NAME   # for each schedule of those types in quorate schedule list"
 
 echo "The copy is complete. Deleting from the old store; keep $file"
-for prefix in "${prefixes[@]}"; do quorate del "$prefix" --prefix --endpoints "$old"; done
+for prefix in "${prefixes[@]}"; do quorate del "$prefix" --prefix --endpoints "$old" >/dev/null; done
 remove_schedules "$old" true
 trap - EXIT
 echo "Done"
