@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { parseAllDocuments, visit } from "yaml";
 import { adopt, apply, checkUpgrade, render } from "./deployer.ts";
+import { blocksOf } from "./manual.ts";
 import { CURRENT, V0_8 } from "./namespace.ts";
 import { scenario } from "./scenario.ts";
 
@@ -17,7 +18,7 @@ scenario("the manual repairs an adopted release of 0.8 for a tool that drops emp
     await adopt(deployer, V0_8);
     const objects = withoutEmptyFields(await render(deployer, CURRENT));
     await assert.rejects(apply(deployer, objects), /may not be specified when `value` is not empty/);
-    await test.k8s.follow("Adopted releases of 0.8");
+    await test.k8s.shell(blocksOf("Adopted Helm releases of 0.8", "sh", "docs/upgrading.md").join(""));
     await apply(deployer, objects);
   }),
 );

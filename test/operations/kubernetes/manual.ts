@@ -1,4 +1,4 @@
-/** Reads the code blocks of docs/kubernetes.md. */
+/** Reads the code blocks of the manual. */
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
@@ -6,14 +6,14 @@ import { join } from "node:path";
 export const ROOT: string = join(import.meta.dirname, "../../..");
 
 /** The blocks in `language` between `heading`, given without its `#`, and the next heading of any level. */
-export function blocksOf(heading: string, language = "sh"): string[] {
-  const page = readFileSync(join(ROOT, "docs/kubernetes.md"), "utf8");
+export function blocksOf(heading: string, language = "sh", path = "docs/kubernetes.md"): string[] {
+  const page = readFileSync(join(ROOT, path), "utf8");
   const blocks: string[] = [];
   let section = "";
   for (const [, title, type, code] of page.matchAll(/^#+ (.*)$|^```(\w*)\n([^]*?)^```$/gm)) {
     if (title !== undefined) section = title;
     else if (section === heading && type === language) blocks.push(code);
   }
-  assert.ok(blocks.length > 0, `docs/kubernetes.md has no ${language} block under "${heading}"`);
+  assert.ok(blocks.length > 0, `${path} has no ${language} block under "${heading}"`);
   return blocks;
 }
