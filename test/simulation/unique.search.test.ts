@@ -7,5 +7,6 @@ test("unique keys have one holder and drop no task in a fixed batch of seeds", (
     "tasks: duplicate until started",
     "tasks: duplicate until finished",
     "tasks: unique key taken from a started task",
+    "tasks: cancelled after failure",
   ]);
 });

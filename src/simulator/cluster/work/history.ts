@@ -147,15 +147,14 @@ export interface ReportedOutcome {
   readonly at: EventTime;
 }
 
-/** A completed call to cancel a task. */
+/** A call to cancel a task. */
 export interface Cancellation {
   readonly type: string;
   readonly id: string;
   readonly program: string;
-  /** False if the task had already ended. */
-  readonly wasOpen: boolean;
   readonly invoked: EventTime;
-  readonly returned: EventTime;
+  /** Null until the call has returned. `isAccepted` is what it gave. */
+  response: { readonly isAccepted: boolean; readonly at: EventTime } | null;
 }
 
 /** One call to create or update a schedule. */

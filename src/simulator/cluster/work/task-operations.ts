@@ -13,7 +13,14 @@ import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-
 import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { POISON_PREFIX, startBatchWorker, usesBatches } from "./batch-operations.ts";
 import { useFeature } from "./feature-operations.ts";
-import { EFFECT_PREFIX, GUARDED_PREFIX, KEY_CONCURRENCY, type Submission, type TaskRun } from "./history.ts";
+import {
+  type Cancellation,
+  EFFECT_PREFIX,
+  GUARDED_PREFIX,
+  KEY_CONCURRENCY,
+  type Submission,
+  type TaskRun,
+} from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";
 import type { TaskState } from "./recorder.ts";
 
@@ -61,7 +68,7 @@ export const useTasks: Operation = async (ctx) => {
   if (random.bernoulli(0.15)) {
     await handle.reschedule({ delayMs: random.below(MAX_DELAY_MS), priority: random.below(10), ...ctx.callOptions() });
   }
-  if (random.bernoulli(0.2)) await cancel(ctx, handle);
+  if (random.bernoulli(0.2)) await cancel(ctx, JOB, handle);
   if (random.bernoulli(0.2)) await handle.status(ctx.callOptions());
   if (random.bernoulli(0.6)) await awaitResult(ctx, handle);
 };
@@ -116,12 +123,18 @@ function lastSubmitted({ shared }: ClientContext): Submission | undefined {
   return shared.work.submissions.findLast(({ outcome }) => outcome === "acknowledged");
 }
 
-async function cancel(ctx: ClientContext, handle: TaskHandle<Result>): Promise<void> {
-  const { shared, incarnation } = ctx;
-  const invoked = shared.work.timestamp();
-  const wasOpen = await handle.cancel(ctx.callOptionsWithTimeout());
-  const returned = shared.work.timestamp();
-  shared.work.cancellations.push({ type: JOB, id: handle.id, program: incarnation.name, wasOpen, invoked, returned });
+export async function cancel(ctx: ClientContext, type: string, handle: TaskHandle<Result>): Promise<void> {
+  const { work } = ctx.shared;
+  const call: Cancellation = {
+    type,
+    id: handle.id,
+    program: ctx.incarnation.name,
+    invoked: work.timestamp(),
+    response: null,
+  };
+  work.cancellations.push(call);
+  const isAccepted = await handle.cancel(ctx.callOptionsWithTimeout());
+  call.response = { isAccepted, at: work.timestamp() };
 }
 
 async function awaitResult(ctx: ClientContext, handle: TaskHandle<Result>): Promise<void> {

@@ -8,8 +8,9 @@ import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { purge } from "./feature-operations.ts";
 import { EFFECT_PREFIX, UNIQUE_TYPE, type UniqueSubmission } from "./history.ts";
 import type { TaskState } from "./recorder.ts";
-import { type Result, startWorker } from "./task-operations.ts";
+import { cancel, type Result, startWorker } from "./task-operations.ts";
 
+const ATTEMPTS = 2;
 const MAX_DELAY_MS = 200;
 /** Clients submit at multiples of this, so that they race. */
 const ROUND_MS = 200;
@@ -27,21 +28,23 @@ function definitionOf(ctx: ClientContext): TaskDefinition<null, Result, TaskStat
         context.effect(`${EFFECT_PREFIX}${UNIQUE_TYPE}/${run.id}`, `${run.index}`);
         return { run: run.index };
       },
-      { attempts: 2, retry: { baseMs: 20 } },
+      { attempts: ATTEMPTS, retry: { baseMs: 20 } },
     ),
   );
 }
 
 export const useUniqueKeys: Operation = async (ctx) => {
-  const { random, incarnation } = ctx;
+  const { random, incarnation, shared } = ctx;
   const { clock } = incarnation;
   await new Promise<void>((resolve) => clock.after(ROUND_MS - (clock.wallClock() % ROUND_MS), resolve));
   const ids = await Promise.all([submit(ctx, "started"), submit(ctx, "finished")]);
   const [type, id] = [definitionOf(ctx), pick(random, ids)];
   if (random.bernoulli(0.1)) await purge(ctx, type, id, false);
-  if (random.bernoulli(0.9)) return;
+  if (random.bernoulli(0.8)) return;
+  // A task that has begun its last attempt may have failed by now.
+  const retried = random.bernoulli(0.5) ? shared.work.runs.findLast(({ attempt }) => attempt === ATTEMPTS) : undefined;
   try {
-    await type.handle(id).cancel(ctx.callOptions());
+    await cancel(ctx, UNIQUE_TYPE, type.handle(retried?.id ?? id));
   } catch (error) {
     if (!hasCode(error, "TASK_UNKNOWN")) throw error;
   }

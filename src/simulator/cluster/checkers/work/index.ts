@@ -41,6 +41,10 @@ export function countFeatures(history: WorkHistory, reference: ReferenceHistory,
   coverage.track("tasks: debounced input replaced", () => ids.length - new Set(ids).size);
   for (const { wasOpen } of purgedTasks(reference)) coverage.hit(`tasks: purged ${wasOpen ? "open" : "finished"}`);
   const histories = taskHistories(reference);
+  coverage.track(
+    "tasks: cancelled after failure",
+    () => [...histories.values()].filter(({ records }) => records.length > 2).length,
+  );
   const scheduled = [...histories.values()].filter(({ id }) => id.startsWith(`${NO_OVERLAP}@`));
   coverage.track("tasks: scheduled without overlap", () => scheduled.length);
   for (const { type, id, outcome } of history.transactional) {

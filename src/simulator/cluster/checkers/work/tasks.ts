@@ -1,7 +1,8 @@
 /**
- * Checks that a task ends at most once (done, failed or cancelled) and never changes state afterwards, regardless of
- * how often it is submitted. Its effect is written only in the transaction that stores its result, by the attempt that
- * produced the result. The outcomes reported to clients are correct, and no attempt starts after the task has ended.
+ * Checks that a task ends at most once (done, failed or cancelled) regardless of how often it is submitted.
+ * Only `cancel()` changes it afterwards, from failed to cancelled. Its effect is written only in the transaction that
+ * stores its result, by the attempt that produced the result. The outcomes reported to clients are correct, and no
+ * attempt starts after the task has ended.
  */
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { EFFECT_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";
@@ -11,6 +12,9 @@ import { putsUnder } from "./library-writes.ts";
 import { type RecordPut, type TaskHistory, taskHistories } from "./task-records.ts";
 
 const NAME = "tasks end once";
+const ENDED_ONCE = /^open( done| failed| cancelled)?$/;
+/** `cancel()` reopens a failed task together with the request. */
+const CANCELLED_AFTER_FAILURE = /^open failed open( cancelled)?$/;
 type TaskHistories = ReadonlyMap<string, TaskHistory>;
 
 export const tasks: WorkChecker = {
@@ -19,7 +23,7 @@ export const tasks: WorkChecker = {
   check(history, reference) {
     const histories = taskHistories(reference);
     return (
-      checkRecords(histories) ??
+      checkRecords(history, histories) ??
       checkSubmissions(history, histories) ??
       checkEffects(histories, reference) ??
       checkReportedOutcomes(history, histories) ??
@@ -28,13 +32,16 @@ export const tasks: WorkChecker = {
   },
 };
 
-function checkRecords(histories: TaskHistories): Violation | null {
+function checkRecords({ cancellations }: WorkHistory, histories: TaskHistories): Violation | null {
   for (const { type, id, records } of histories.values()) {
-    const [first, second, third] = records;
+    const reopenedAt = records[2]?.timestamp.order ?? 0;
+    const isCancelled = cancellations.some(
+      (call) => call.type === type && call.id === id && call.invoked.order < reopenedAt,
+    );
+    if ((isCancelled ? CANCELLED_AFTER_FAILURE : ENDED_ONCE).test(records.map(({ state }) => state).join(" ")))
+      continue;
     const states = records.map(({ state, revision }) => `${state} at ${revision}`);
-    if (first?.state !== "open" || second?.state === "open" || third !== undefined) {
-      return violation(NAME, `the task ${id} of ${type} went through ${states.join(", ")}`);
-    }
+    return violation(NAME, `the task ${id} of ${type} went through ${states.join(", ")}`);
   }
   return null;
 }
@@ -73,21 +80,23 @@ function checkEffects(histories: TaskHistories, reference: ReferenceHistory): Vi
 function checkReportedOutcomes({ ends, cancellations }: WorkHistory, histories: TaskHistories): Violation | null {
   for (const { type, id, program, state, run, at } of ends) {
     const end = endOf(histories, type, id);
-    if (end?.state === state && end.run === run && end.timestamp.order < at.order) continue;
+    const records = histories.get(`${type} ${id}`)?.records ?? [];
+    if (records.some((each) => each.state === state && each.run === run && each.timestamp.order < at.order)) continue;
     return violation(
       NAME,
       `${program} saw task ${id} as ${state} by run ${run}, but it is ${end?.state} by ${end?.run}`,
     );
   }
-  for (const { type, id, program, wasOpen, invoked, returned } of cancellations) {
-    const end = endOf(histories, type, id);
-    const isCorrect = wasOpen
-      ? end === undefined || end.timestamp.order > invoked.order
-      : end !== undefined && end.timestamp.order < returned.order;
+  for (const { type, id, program, invoked, response } of cancellations) {
+    if (response === null) continue;
+    const [end, last] = [endOf(histories, type, id), histories.get(`${type} ${id}`)?.records.at(-1)];
+    const isCorrect = response.isAccepted
+      ? last === undefined || last.state === "open" || last.timestamp.order > invoked.order
+      : end !== undefined && end.timestamp.order < response.at.order;
     if (isCorrect) continue;
     return violation(
       NAME,
-      `${program} cancelled the task ${id}, which was reported as ${wasOpen ? "open" : "finished"}`,
+      `${program} cancelled the task ${id}, which was reported as ${response.isAccepted ? "open" : "finished"}`,
     );
   }
   return null;

@@ -183,6 +183,23 @@ suite("queue, task and schedule checkers", () => {
     assert.match(violationOf(tasks, without), /is done without its effect/);
   });
 
+  test("let only cancel() reopen a task, only a failed one, and only to cancel it", () => {
+    const verdict = (states: string[], isCancelCalled = true) => {
+      const builder = new WorkHistoryBuilder();
+      builder.submit();
+      for (const [at, state] of states.entries()) {
+        const call = { type: "job", id: "t0", program: "p0.1", invoked: builder.timestamp(), response: null };
+        if (at === 1 && isCancelCalled) builder.history.cancellations.push(call);
+        builder.commit(["task/job//t/t0", JSON.stringify({ state })]);
+      }
+      return violationOf(tasks, builder);
+    };
+    assert.equal(verdict(["failed", "open", "cancelled"]), "nothing");
+    assert.match(verdict(["failed", "open", "cancelled"], false), /went through/);
+    assert.match(verdict(["failed", "open", "failed"]), /went through/);
+    assert.match(verdict(["cancelled", "open", "cancelled"]), /went through/);
+  });
+
   test("detect an acknowledged submission that was not stored, and a misreported task outcome", () => {
     const builder = new WorkHistoryBuilder();
     const [invoked, returned] = [builder.timestamp(), builder.timestamp()];
