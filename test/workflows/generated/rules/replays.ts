@@ -84,9 +84,9 @@ export function* decisions(history: History): Findings {
     }
     const first = binding.get(next.at);
     const isLossy = history.lossyReads.some(({ run, time }) => run === next.run && time < next.time);
-    const hasChanged = first && describe(first) !== describe(next) && !mayChange(history, first, next);
+    const hasChanged = first && describe(first) !== describe(next) && !mayChange(history, first, next.time);
     // A run that lists the class must return to the first answer.
-    const lacksClass = hasChanged && isLossy && first.error === next.error && callsNoStep(history, next.at);
+    const lacksClass = hasChanged && isLossy && first.error === next.error && callsNoStep(history, next);
     if (!lacksClass && (hasConsequence || (!first && precedesSuspension(history, next)))) binding.set(next.at, next);
     if (!hasChanged) continue;
     const detail = `${next.at}: ${describe(first)}, then ${describe(next)}`;
@@ -112,10 +112,19 @@ export function* path({ warnings, program, lossyReads, faults }: History): Findi
 }
 
 /** Whether neither branch of a test for the unlisted class leaves a trace in the store. */
-function callsNoStep(history: History, at: string): boolean {
+function callsNoStep(history: History, { at, run, time }: Decision): boolean {
   const node = history.instructionAt(at);
-  if (node?.kind !== "try" || node.test !== "unlisted" || node.otherwise === undefined) return false;
-  return !instructionsIn([...(node.recovery ?? []), ...node.otherwise]).some((each) => "name" in each);
+  if (node?.kind !== "try" || node.test !== "unlisted") return false;
+  if (instructionsIn([...(node.recovery ?? []), ...(node.otherwise ?? [])]).some((each) => "name" in each))
+    return false;
+  if (node.otherwise !== undefined) return true;
+  // A rethrow skips what follows. Only the `finally` blocks around it run on both paths.
+  const finalizers = instructionsIn(history.program.script).flatMap((each) =>
+    each.kind === "try" && instructionsIn([each]).includes(node) ? instructionsIn(each.finalizer ?? []) : [],
+  );
+  return history.calls
+    .filter((call) => call.run === run && call.time > time)
+    .every((call) => finalizers.some((each) => each === history.instructionAt(call.at)));
 }
 
 /** Whether the run had read what an error's copy has lost, and neither ran a step nor committed after the event. */
@@ -147,11 +156,13 @@ function describe({ choice, error }: Decision): string {
 }
 
 /** `retry()` repeats a step whose error was rethrown, and `from` whatever had not happened before its step. */
-function mayChange(history: History, first: Decision, next: Decision): boolean {
+function mayChange(history: History, first: Decision, end: number): boolean {
   if (first.at.endsWith("/input")) return false;
-  return history.retriesBetween(first.time, next.time).some(({ from }) => {
+  return history.retriesBetween(first.time, end).some(({ from, time: retriedAt }) => {
     if (first.isRethrown) return true;
     if (from?.run.scope !== first.run.scope) return false;
-    return !history.decisions.some(({ at, run, time }) => at === first.at && run === from.run && time < from.time);
+    const kept = history.decisions.find(({ at, run, time }) => at === first.at && run === from.run && time < from.time);
+    // What an earlier retry has decided again since then was decided after the selected step.
+    return kept === undefined || mayChange(history, kept, retriedAt);
   });
 }
