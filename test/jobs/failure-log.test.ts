@@ -141,9 +141,10 @@ test("many failures are counted, do not hide another type's, and do not silence 
 test("the count of omitted failures is written when the process exits", async () => {
   const from = (path) => JSON.stringify(import.meta.resolve(`../../src/${path}.ts`));
   const program = `
-    import { logFailure } from ${from("client/work/handlers/failure-log")};
+    import { FailureLog } from ${from("client/work/handlers/failure-log")};
     const clock = { now: () => 0, after: () => undefined };
-    for (let at = 0; at < 12; at++) logFailure(clock, "queue", "message", { id: "a", attempt: 1, reason: "no" });`;
+    const log = new FailureLog(clock, "queue");
+    for (let at = 0; at < 12; at++) log.report("message", { id: "a", attempt: 1, reason: "no" });`;
   const { stderr } = await promisify(execFile)(process.execPath, ["--input-type=module", "-e", program]);
   assert.match(stderr, /2 more failures were not logged.*\n$/);
 });

@@ -1,4 +1,5 @@
 /** Discovers brokers, routes requests to them, and retries failed requests. */
+
 import type { API } from "@platformatic/kafka";
 import type { QuorateError } from "../../../errors.ts";
 import { clientClock, nodeClock } from "../../../shared/node/clock.ts";
@@ -11,6 +12,8 @@ import { messageOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { Activity } from "../../drivers/policy/failure-policy.ts";
+import { SharedTable } from "../../session/shared-state.ts";
+import type { HandlerState } from "../../work/handlers/handler-state.ts";
 import { addressOf, type Broker, Connections } from "./connections.ts";
 import { fromProtocol } from "./errors.ts";
 import type { LinkOptions } from "./link.ts";
@@ -51,6 +54,8 @@ export class Cluster {
   #responsive: Broker | null = null;
   #comparedAt = -Infinity;
   #comparisons = 0;
+  /** By the description of a consumer group. */
+  readonly handlers: SharedTable<HandlerState> = new SharedTable();
 
   constructor(peer: Peer, seeds: readonly Broker[], options: LinkOptions, compression: KafkaCompression = "none") {
     this.compression = compression;

@@ -21,6 +21,7 @@ import {
   sealReason,
   warnKeyMissing,
 } from "../../work/encryption/message-encryption.ts";
+import { HandlerState } from "../../work/handlers/handler-state.ts";
 import { MessageFailures } from "../../work/handlers/message-failures.ts";
 import type { TopicLoss } from "../../work/topics/loss-reporter.ts";
 import type { TopicFrom } from "../../work/topics/offset.ts";
@@ -87,7 +88,10 @@ export class Consumer<T> extends BrokerConsumer<Message<T>> implements KafkaCons
 
   constructor(group: GroupContext<T>, settings: ConsumerSettings) {
     super();
-    this.failures = new MessageFailures(group.cluster.progress.clock, group.description);
+    const { cluster, description } = group;
+    this.failures = new MessageFailures(
+      cluster.handlers.get(description, () => new HandlerState(cluster.progress.clock, description)),
+    );
     this.#group = group;
     this.#settings = settings;
     this.#progress = new ConsumerProgress(group);

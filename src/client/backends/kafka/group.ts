@@ -55,10 +55,9 @@ export class Group<T> implements KafkaGroup<T> {
       from: this.#from,
       deadLetters: this.deadLetters,
     });
-    const { cluster, topic, groupId, description, attempts } = this.#context;
+    const { topic, groupId, attempts } = this.#context;
     const traced = tracedHandler({ system: "kafka", kind: "topic", name: topic.name, group: groupId }, handle);
-    const start = { client: cluster, clock: cluster.progress.clock, source: description, handler: handle };
-    return startProcessor<KafkaMessage<T>>(consumer, traced, { ...options, attempts }, start);
+    return startProcessor<KafkaMessage<T>>(consumer, traced, { ...options, attempts }, handle);
   }
 
   async create(options?: CallOptions): Promise<void> {

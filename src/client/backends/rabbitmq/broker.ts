@@ -18,6 +18,8 @@ import { messageOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { Activity } from "../../drivers/policy/failure-policy.ts";
+import { SharedTable } from "../../session/shared-state.ts";
+import type { HandlerState } from "../../work/handlers/handler-state.ts";
 import type { Connection } from "./connection.ts";
 import type { Dialer } from "./dialer.ts";
 import { blocked, clientClosed, requestError } from "./errors.ts";
@@ -52,6 +54,8 @@ export class Broker {
   readonly #dialing = new Map<Role, Promise<Connection>>();
   readonly #retired = new Set<Connection>();
   #closed: Promise<void> | null = null;
+  /** By the description of a queue. */
+  readonly handlers: SharedTable<HandlerState> = new SharedTable();
 
   constructor(dialer: Dialer, first: Connection, options: RabbitMqOptions) {
     this.#dialer = dialer;

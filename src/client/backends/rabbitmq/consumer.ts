@@ -18,6 +18,7 @@ import {
   sealReason,
   warnKeyMissing,
 } from "../../work/encryption/message-encryption.ts";
+import { HandlerState } from "../../work/handlers/handler-state.ts";
 import { MessageFailures } from "../../work/handlers/message-failures.ts";
 import type { ReceiveOptions } from "../../work/queue/consumer.ts";
 import type { QueueContext } from "./context.ts";
@@ -70,7 +71,10 @@ export class RabbitConsumer<T> extends BrokerConsumer<RabbitMessage<T>> {
 
   constructor(context: QueueContext, settings: ConsumerSettings<T>) {
     super();
-    this.failures = new MessageFailures(context.broker.progress.clock, context.description);
+    const { broker, description } = context;
+    this.failures = new MessageFailures(
+      broker.handlers.get(description, () => new HandlerState(broker.progress.clock, description)),
+    );
     this.#context = context;
     this.#settings = settings;
     this.#prefetch = Math.min(settings.prefetch, MAX_PREFETCH);

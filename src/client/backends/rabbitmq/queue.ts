@@ -121,13 +121,11 @@ export class RabbitQueue<In, Out> implements RabbitMqQueue<In, Out> {
     options = checkOptions("queue.process", options, BROKER_PROCESS);
     const { concurrency = 1, prefetch = 2 * concurrency } = options;
     const traced = tracedHandler(this.#destination, handle);
-    const { broker } = this.#context;
-    const start = { client: broker, clock: broker.progress.clock, source: this.#context.description, handler: handle };
     return startProcessor(
       this.#consumer(prefetch, concurrency),
       traced,
       { ...options, attempts: this.#attempts },
-      start,
+      handle,
     );
   }
 

@@ -9,7 +9,6 @@ import type { Clock } from "../../../environment.ts";
 import { escapeControls } from "../../../shared/arguments/control-characters.ts";
 import { logOf, writeError, writeOnExit } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { SharedState } from "../../session/shared-state.ts";
 
 const WINDOW_MS = 5_000;
 const LINES_PER_WINDOW = 10;
@@ -25,40 +24,11 @@ export interface Failure {
   readonly error?: unknown;
 }
 
-const budgets = new SharedState<Budget>();
-/** The budgets that have a count to write. */
-const pending = new Set<Budget>();
+/** The logs that have a count to write when the process ends. */
+const pending = new Set<FailureLog>();
 let cancelExitFlush = (): void => undefined;
 
-/**
- * Logs a failure.
- * @param source the task type, queue or consumer group, such as `queue "mail"`
- */
-export function logFailure(
-  clock: Clock,
-  source: string,
-  kind: "task" | "message",
-  failure: Failure,
-  hasListener = false,
-): void {
-  const log = logOf(clock);
-  const isPrinted = !hasListener && budgets.get(clock, source, () => new Budget(clock, source)).take();
-  if (!isPrinted && !log.hasLogger) return;
-  const { type, id, attempt, error } = failure;
-  const outcome = kind === "task" ? "failed" : "was dead-lettered";
-  const when = attempt === 0 ? "before it started" : `after ${attempt} ${attempt === 1 ? "attempt" : "attempts"}`;
-  const summary = `${source}: ${kind} ${JSON.stringify(id)} ${outcome} ${when}`;
-  if (isPrinted) write(`${summary}: ${describeFailure(failure)}`);
-  const reason = truncate(failure.reason);
-  const subject =
-    kind === "task"
-      ? { code: "QUORATE_TASK_FAILED", taskType: type, taskId: id }
-      : { code: "QUORATE_DEAD_LETTER", source, messageId: id };
-  const fields = { ...subject, attempt, reason, ...(error !== undefined && { err: error }) };
-  log.write("error", fields, escapeControls(`${summary}: ${reason}`));
-}
-
-class Budget {
+export class FailureLog {
   readonly #clock: Clock;
   readonly #source: string;
   #endsAt = Number.NEGATIVE_INFINITY;
@@ -70,8 +40,27 @@ class Budget {
     this.#source = source;
   }
 
+  report(kind: "task" | "message", failure: Failure, hasListener = false): void {
+    const log = logOf(this.#clock);
+    const isPrinted = !hasListener && this.#takeLine();
+    if (!isPrinted && !log.hasLogger) return;
+    const source = this.#source;
+    const { type, id, attempt, error } = failure;
+    const outcome = kind === "task" ? "failed" : "was dead-lettered";
+    const when = attempt === 0 ? "before it started" : `after ${attempt} ${attempt === 1 ? "attempt" : "attempts"}`;
+    const summary = `${source}: ${kind} ${JSON.stringify(id)} ${outcome} ${when}`;
+    if (isPrinted) write(`${summary}: ${describeFailure(failure)}`);
+    const reason = truncate(failure.reason);
+    const subject =
+      kind === "task"
+        ? { code: "QUORATE_TASK_FAILED", taskType: type, taskId: id }
+        : { code: "QUORATE_DEAD_LETTER", source, messageId: id };
+    const fields = { ...subject, attempt, reason, ...(error !== undefined && { err: error }) };
+    log.write("error", fields, escapeControls(`${summary}: ${reason}`));
+  }
+
   /** Returns whether a line may be written now. Otherwise counts it. */
-  take(): boolean {
+  #takeLine(): boolean {
     const now = this.#clock.now();
     if (now >= this.#endsAt) {
       this.flush();
@@ -98,7 +87,7 @@ class Budget {
 }
 
 function flushAll(): void {
-  for (const budget of pending) budget.flush();
+  for (const log of pending) log.flush();
 }
 
 function write(line: string): void {

@@ -1,11 +1,10 @@
 /** Reports the failed messages of a consumer to its processor's listeners and to the failure log. */
-import type { Clock } from "../../../environment.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { outsideHoldScope } from "../../context/hold-scope.ts";
 import { warnIfNotEncrypted } from "../encryption/message-encryption.ts";
-import { logFailure } from "./failure-log.ts";
+import type { HandlerState } from "./handler-state.ts";
 
 /** Emitted after a failed message has been scheduled for a retry or dead-lettered. An explicit `reject()` emits nothing. */
 export interface MessageFailed {
@@ -22,14 +21,11 @@ export interface MessageFailed {
 type Listener = (event: MessageFailed) => unknown;
 
 export class MessageFailures {
-  readonly #clock: Clock;
-  readonly source: string;
+  readonly handlers: HandlerState;
   readonly #listeners = new Set<Listener>();
 
-  /** @param source the queue or consumer group, such as `queue "mail"` */
-  constructor(clock: Clock, source: string) {
-    this.#clock = clock;
-    this.source = source;
+  constructor(handlers: HandlerState) {
+    this.handlers = handlers;
   }
 
   on(event: "failed", listener: Listener): void {
@@ -44,16 +40,16 @@ export class MessageFailures {
 
   /** Reports a message that the consumer dead-lettered without delivering it. */
   deadLettered(id: string, attempt: number, reason: string, error?: unknown): void {
-    warnIfNotEncrypted(this.#clock, this.source, error);
+    warnIfNotEncrypted(this.handlers.clock, this.handlers.source, error);
     this.emit({ id, attempt, reason, error, willRetry: false });
   }
 
   /** A listener's error is reported as a warning, because the message is already settled. */
   emit(event: MessageFailed): void {
-    if (!event.willRetry) logFailure(this.#clock, this.source, "message", event, this.#listeners.size > 0);
+    if (!event.willRetry) this.handlers.failureLog.report("message", event, this.#listeners.size > 0);
     for (const listener of Array.from(this.#listeners)) {
       (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
-        logOf(this.#clock).warnOnce(
+        logOf(this.handlers.clock).warnOnce(
           `a processor's "failed" listener threw ${reasonOf(error)}`,
           "QUORATE_LISTENER_ERROR",
         );

@@ -95,7 +95,7 @@ export class Consumer<T> implements AsyncDisposable {
       this.#fetcher.wake();
       buffer.fail(error);
     };
-    this.failures = new MessageFailures(clock, queue.description);
+    this.failures = new MessageFailures(queue.handlers);
     const onParked = (): void => this.#onParked?.();
     const onCapacity = (): void => {
       onDemand();

@@ -269,7 +269,7 @@ export class Fetcher implements ClaimControl {
       return null;
     }
     const isDue = result.nextDue !== null && result.nextDue <= this.#clock.wallClock();
-    return isDue && (await promote(queue.sessions.store, queue.layout, batcher, ctx)) > 0 ? null : result;
+    return isDue && (await promote(queue.layout, batcher, queue.handlers.failureLog, ctx)) > 0 ? null : result;
   }
 
   /** Lets handlers start, and fast ones send their outcomes, before the next scan is prepared. */

@@ -154,7 +154,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
     this.#pool = { concurrency };
     this.#consumer = consumer as Source<Message & Controlled>;
     this.#options = options;
-    this.#outage = messageOutage(host, consumer.failures?.source ?? "a processor", consumer.claimControl?.());
+    this.#outage = messageOutage(host, consumer.failures?.handlers.source ?? "a processor", consumer.claimControl?.());
     const setPrefetch = options.prefetch === undefined ? consumer.aim?.bind(consumer) : undefined;
     this.#adaptivePrefetch =
       setPrefetch === undefined

@@ -5,6 +5,7 @@ import type { PartitionCount } from "../../session/partition-count.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedTable } from "../../session/shared-state.ts";
 import type { TtlLeases } from "../../session/ttl-leases.ts";
+import type { HandlerState } from "../handlers/handler-state.ts";
 import type { WaitingSubmissions } from "../storage/debounce.ts";
 import type { EagerConsumer } from "./handoff/eager-start.ts";
 import type { Capacity } from "./send/capacity.ts";
@@ -22,6 +23,8 @@ export class QueueState implements SendState {
   /** By the expected count. */
   readonly partitionCounts: SharedTable<PartitionCount> = new SharedTable();
   readonly debounces: WaitingSubmissions = new Map();
+  /** Set by the first consumer. */
+  handlers: HandlerState | undefined;
 
   constructor(store: Store, layout: Layout) {
     this.settings = new StoredSettings(store, layout);

@@ -43,7 +43,7 @@ import { EncryptionMark } from "../encryption/encryption-mark.ts";
 import { rawCodecOf } from "../encryption/message-encryption.ts";
 import { batchSettings } from "../handlers/batches/options.ts";
 import type { Registry } from "../handlers/earlier-clients.ts";
-import { trackWorker } from "../handlers/running-workers.ts";
+import { HandlerState } from "../handlers/handler-state.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../handlers/worker-registry.ts";
 import { delayedPages } from "../relay/delayed.ts";
 import type { RelaySource } from "../relay/source.ts";
@@ -334,6 +334,11 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return { sessions: this.#sessions, layout: this.layout };
   }
 
+  get #handlers(): HandlerState {
+    this.state.handlers ??= new HandlerState(this.#sessions.store.clock, this.#description);
+    return this.state.handlers;
+  }
+
   /** @internal Creates a consumer for a processor or a task worker. */
   consumerFor(claiming: ClaimOptions, options?: ConsumerOptions): Consumer<Out> {
     const { layout } = this;
@@ -349,6 +354,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
       sessions: this.#sessions,
       layout,
       description: this.#description,
+      handlers: this.#handlers,
       decode,
       encryption,
       checkReadable,
@@ -376,11 +382,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const consumer = this.consumerFor({ concurrency }, { prefetch, ...pick(options, CONSUMER) });
     const traced = tracedHandler(this.#destination, handle);
     const processor = new Processor(this.#sessions.store, consumer, traced, { ...options, attempts: this.#attempts });
-    const [client, source] = [this.#sessions.store, this.#description];
-    return trackWorker(processor, {
-      client,
-      clock: client.clock,
-      source,
+    return this.#handlers.workers.track(processor, {
       handler: handle,
       consumer,
       replace: options.replace,
@@ -404,9 +406,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     const consumer = this.consumerFor({ concurrency: capacity, batchCapacity: capacity }, pick(options, CONSUMER));
     const batching = { handle, settings, destination: this.#destination };
     const processor = new Processor<Out>(client, consumer, batching, { ...options, attempts });
-    return trackWorker(processor, {
-      ...settings,
-      client,
+    return this.#handlers.workers.track(processor, {
       handler: handle,
       consumer,
       replace: options.replace,

@@ -55,7 +55,17 @@ export class Registration {
     this.batcher = batcher;
     this.help = help;
     this.limited = limited;
-    this.scanner = new Scanner({ ...options, limited, help, batcher, layout, consumerId, tickets, sharedSlots });
+    this.scanner = new Scanner({
+      ...options,
+      failureLog: queue.handlers.failureLog,
+      limited,
+      help,
+      batcher,
+      layout,
+      consumerId,
+      tickets,
+      sharedSlots,
+    });
     if ((limit ?? sharedSlots) === undefined && queue.lastAttempt > 1)
       this.inbox = new Inbox(batcher, layout, consumerId, receiver.accept, starts);
   }

@@ -17,7 +17,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { isTransient, outlasts } from "../../drivers/policy/failure-policy.ts";
 import { endsDelivery } from "../api/errors.ts";
 import type { MessageProcessor } from "../api/interfaces.ts";
-import { logFailure } from "../handlers/failure-log.ts";
+import { FailureLog } from "../handlers/failure-log.ts";
 import { SendMonitor } from "./send-monitor.ts";
 import type { DelayedMessage, RelayedMessage, RelaySource, SourceMessage } from "./source.ts";
 import { createSender, type RelayPublisher, type RelayTarget, type Send } from "./target.ts";
@@ -60,6 +60,7 @@ export class RelayRun implements Relay {
   readonly ended: Promise<void>;
   readonly #source: RelaySource;
   readonly #store: Store;
+  readonly #failureLog: FailureLog;
   readonly #send: Send;
   readonly #options: RelayOptions;
   readonly #monitor: SendMonitor | undefined;
@@ -78,6 +79,7 @@ export class RelayRun implements Relay {
     this.#store = store;
     this.#send = createSender(target, store.clock);
     this.#options = options;
+    this.#failureLog = new FailureLog(store.clock, `the relay from ${source.prefix}`);
     const progress = progressOf(store);
     this.#monitor = progress && new SendMonitor(store.clock, progress, target);
     this.#runCtx = new OperationContext(store.clock, { signal: this.#stop.signal });
@@ -145,7 +147,7 @@ export class RelayRun implements Relay {
       await message.reject(reason);
       this.rejected += 1;
       const failure = { id: message.messageId ?? message.offset ?? "", attempt: message.attempt, reason };
-      logFailure(this.#store.clock, `the relay from ${this.#source.prefix}`, "message", failure);
+      this.#failureLog.report("message", failure);
     } catch (error) {
       if (message.held || !endsDelivery(error)) this.#fail(error);
       // If releasing the message fails, it is released when the session ends.

@@ -19,7 +19,6 @@ import { snooze } from "../../context/snooze.ts";
 import { identifier } from "../../kv/names.ts";
 import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
-import { SharedState } from "../../session/shared-state.ts";
 import { markNonRetryable, NonRetryableError } from "../handlers/non-retryable.ts";
 import { stepName } from "../workflows/history/step-format.ts";
 import { checkMessageKeys } from "../workflows/messages/key-check.ts";
@@ -68,9 +67,6 @@ export const SENDING_OPTIONS: TaskOptions = {
   perKey: { concurrency: 1, holdWhileWaiting: true },
 };
 export const SENDING_CONCURRENCY = 16;
-
-/** A client's workers of one type share the function, or they would be reported as duplicates. */
-const handlers = new SharedState<SendingHandler>();
 
 /** A message whose value was taken at the call. */
 export class TransactionMessage {
@@ -126,8 +122,9 @@ export class TransactionMessage {
 }
 
 export function sendingHandlerOf(recipient: TaskTypeContext, sending: TaskTypeContext): SendingHandler {
-  const create = (): SendingHandler => (input, task) => deliver(recipient, sending, input, task);
-  return handlers.get(recipient.store, recipient.type, create);
+  recipient.state.sendingHandler ??= ((input, task) =>
+    deliver(recipient, sending, input, task)) satisfies SendingHandler;
+  return recipient.state.sendingHandler as SendingHandler;
 }
 
 async function deliver(

@@ -31,6 +31,7 @@ import { pollInterval, prefetchCount } from "../api/option-rules.ts";
 import { isKeyMissing, MISSING_KEY_DELAY_MS, warnKeyMissing } from "../encryption/message-encryption.ts";
 import type { Policy, ShutdownEvent } from "../handlers/attempts/life-cycle.ts";
 import { PayloadBudget } from "../handlers/batches/payload-budget.ts";
+import type { HandlerState } from "../handlers/handler-state.ts";
 import { MessageFailures } from "../handlers/message-failures.ts";
 import { ReceiveBuffer } from "../handlers/receive-buffer.ts";
 import { warnIfLasting } from "../handlers/retried-errors.ts";
@@ -70,6 +71,7 @@ export interface TopicConsumerParts<T> {
   readonly group: GroupLayout;
   /** Describes the group in error messages. */
   readonly description: string;
+  readonly handlers: HandlerState;
   readonly decode: (payload: ByteString) => T;
   /** See `EncryptionMark`. */
   readonly checkReadable?: ((payload: ByteString) => Promise<void> | undefined) | undefined;
@@ -123,7 +125,7 @@ export class TopicConsumer<T> implements AsyncDisposable {
   constructor(parts: TopicConsumerParts<T>, options: TopicConsumerOptions = {}) {
     const { prefetch = 64, pollMs = 1_000, onLost } = checkOptions("group.consumer", options, TOPIC_CONSUMER);
     this.#parts = parts;
-    this.failures = new MessageFailures(parts.sessions.store.clock, parts.description);
+    this.failures = new MessageFailures(parts.handlers);
     this.#options = { prefetch: parts.batchCapacity ?? prefetch, pollMs };
     this.#losses = new LossReporter(parts.group, (loss) => {
       if (onLost) onLost.call(this, loss);

@@ -20,7 +20,7 @@ import type { SessionSource } from "../../session/session.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { tracedHandler } from "../../telemetry/tracing.ts";
 import { type BatchOptions, batchSettings } from "../handlers/batches/options.ts";
-import { trackWorker } from "../handlers/running-workers.ts";
+import type { HandlerState } from "../handlers/handler-state.ts";
 import {
   BATCH_PROCESSING,
   type MessageBatchHandler,
@@ -74,6 +74,7 @@ export interface TopicGroupParts<T> {
   readonly destination: Destination;
   /** Describes the group in error messages. */
   readonly description: string;
+  readonly handlers: HandlerState;
   readonly decode: (payload: ByteString) => T;
   /** See `EncryptionMark`. */
   readonly checkReadable?: ((payload: ByteString) => Promise<void> | undefined) | undefined;
@@ -145,15 +146,7 @@ export class TopicGroup<T> {
       ...options,
       attempts: this.#attempts,
     });
-    const [client, source] = [this.#parts.sessions.store, this.#parts.description];
-    return trackWorker(processor, {
-      client,
-      clock: client.clock,
-      source,
-      handler: handle,
-      consumer,
-      replace: options.replace,
-    });
+    return this.#parts.handlers.workers.track(processor, { handler: handle, consumer, replace: options.replace });
   }
 
   /**
@@ -179,7 +172,7 @@ export class TopicGroup<T> {
       { handle, settings, destination },
       { ...options, attempts },
     );
-    return trackWorker(processor, { ...settings, client, handler: handle, consumer, replace: options.replace });
+    return this.#parts.handlers.workers.track(processor, { handler: handle, consumer, replace: options.replace });
   }
 
   /**

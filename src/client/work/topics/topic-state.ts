@@ -4,6 +4,7 @@ import type { Store } from "../../connection/store.ts";
 import type { PartitionCount } from "../../session/partition-count.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { SharedTable } from "../../session/shared-state.ts";
+import type { HandlerState } from "../handlers/handler-state.ts";
 import { StoredSettings } from "../queue/store/stored-settings.ts";
 import type { TopicLayout } from "./layout.ts";
 import type { Publisher } from "./publisher.ts";
@@ -22,6 +23,8 @@ export class TopicState {
   readonly publishers: SharedTable<Publisher> = new SharedTable();
   /** By partition count and limits. */
   readonly retention: SharedTable<RetentionState> = new SharedTable();
+  /** By the name of a consumer group. */
+  readonly handlers: SharedTable<HandlerState> = new SharedTable();
 
   constructor(store: Store, layout: TopicLayout) {
     this.settings = new StoredSettings(store, layout);

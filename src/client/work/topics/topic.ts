@@ -36,6 +36,7 @@ import { mismatch } from "../api/errors.ts";
 import type { MessageTopic } from "../api/interfaces.ts";
 import { EncryptionMark } from "../encryption/encryption-mark.ts";
 import { rawCodecOf } from "../encryption/message-encryption.ts";
+import { HandlerState } from "../handlers/handler-state.ts";
 import { warnIfLasting } from "../handlers/retried-errors.ts";
 import type { RelaySource } from "../relay/source.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
@@ -174,6 +175,7 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
   group(name: string, options?: TopicGroupOptions): TopicGroup<Out> {
     identifier(name, "topic.group", "name");
     const layout = this.#layout;
+    const description = `${describeNamed("group", name)} of ${this.#description}`;
     return new TopicGroup(
       name,
       {
@@ -181,7 +183,8 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
         layout,
         group: layout.group(keyPart(name, "a group's name")),
         destination: { ...this.#destination, group: name },
-        description: `${describeNamed("group", name)} of ${this.#description}`,
+        description,
+        handlers: this.#state.handlers.get(name, () => new HandlerState(this.#sessions.store.clock, description)),
         decode: this.#mark.decode,
         encryption: this.#mark.encryption,
         checkReadable: this.#mark.checkReadable,

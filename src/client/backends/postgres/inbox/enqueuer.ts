@@ -9,7 +9,7 @@ import { textOfPart } from "../../../kv/names.ts";
 import { OrderedIds } from "../../../kv/ordered-ids.ts";
 import type { StagedWrite, Staging } from "../../../kv/staging.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
-import { SharedState } from "../../../session/shared-state.ts";
+import { SharedTable } from "../../../session/shared-state.ts";
 import { Queue } from "../../../work/queue/queue.ts";
 import type { Sent } from "../../../work/queue/send/sender.ts";
 import type { SendOptions } from "../../../work/queue/store/send-options.ts";
@@ -80,8 +80,6 @@ interface Row {
 
 type SendingType = TaskType<SendingInput, TaskMessageSent>;
 
-const sendingTypes = new SharedState<SendingType>();
-
 export class Enqueuer {
   readonly #store: PostgresStore;
   readonly #table: InboxTable;
@@ -94,7 +92,8 @@ export class Enqueuer {
     this.#store = store;
     this.#table = table;
     this.#mover = mover;
-    this.#sendingTypeOf = (name) => sendingTypes.get(store, name, () => tasks.type(name));
+    const sendingTypes = new SharedTable<SendingType>();
+    this.#sendingTypeOf = (name) => sendingTypes.get(name, () => tasks.type(name));
     this.#messageIds = new OrderedIds(store);
   }
 

@@ -15,6 +15,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, type Reads, type Results, readNamed } from "../../../kv/multi-read.ts";
 import { getOp, prefixEnd } from "../../../kv/requests.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
+import type { FailureLog } from "../../handlers/failure-log.ts";
 import type { SharedSlots } from "../../handlers/shared-limit.ts";
 import type { Starts } from "../../handlers/starts.ts";
 import { hasManyConsumers } from "../fleet/consumer-count.ts";
@@ -56,6 +57,7 @@ interface Scan {
 }
 
 export interface ScannerOptions {
+  readonly failureLog: FailureLog;
   readonly batcher: TxnBatcher;
   readonly layout: Layout;
   readonly partitions: Partitions;
@@ -87,6 +89,7 @@ const BUSY_MS = 5_000;
 export class Scanner {
   readonly #store: Store;
   readonly #layout: Layout;
+  readonly #failureLog: FailureLog;
   readonly #partitions: Partitions;
   readonly #pause: PauseState;
   readonly #batcher: TxnBatcher;
@@ -129,6 +132,7 @@ export class Scanner {
     this.#store = batcher.session.store;
     this.#batcher = batcher;
     this.#layout = layout;
+    this.#failureLog = options.failureLog;
     this.#partitions = partitions;
     this.#pause = pause;
     this.#rotation = rotation;
@@ -164,7 +168,7 @@ export class Scanner {
   /** Promotes the due messages without claiming any. */
   async promoteDue(ctx: OperationContext): Promise<void> {
     await this.#read([], ctx);
-    if (this.hasDueMessages) await promoteAll(this.#store, this.#layout, this.#batcher, ctx);
+    if (this.hasDueMessages) await promoteAll(this.#layout, this.#batcher, this.#failureLog, ctx);
   }
 
   /** Claims up to `want` messages and message groups. */
@@ -252,7 +256,7 @@ export class Scanner {
   async #promoteFirst(ctx: OperationContext): Promise<boolean> {
     const { clock } = this.#store;
     if (this.#pause.isPaused || clock.now() - this.#promotedAt < LISTING_TTL_MS) return false;
-    await promoteAll(this.#store, this.#layout, this.#batcher, ctx);
+    await promoteAll(this.#layout, this.#batcher, this.#failureLog, ctx);
     this.#promotedAt = clock.now();
     this.#partitions.wakeAll(this.#promotedAt);
     return true;

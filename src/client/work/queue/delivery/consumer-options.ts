@@ -6,6 +6,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { Encryption } from "../../../kv/encryption.ts";
 import type { SessionSource } from "../../../session/session.ts";
 import { pollInterval, prefetchCount } from "../../api/option-rules.ts";
+import type { HandlerState } from "../../handlers/handler-state.ts";
 import type { SharedSlots } from "../../handlers/shared-limit.ts";
 import type { ClaimLimit } from "../claims/limited-claims.ts";
 import type { Tickets } from "../claims/tickets.ts";
@@ -67,6 +68,7 @@ export interface ConsumerParts<T> extends ClaimOptions {
   readonly sessions: SessionSource;
   readonly layout: Layout;
   readonly description: string;
+  readonly handlers: HandlerState;
   readonly decode: (payload: ByteString) => T;
   /** See `EncryptionMark`. */
   readonly checkReadable?: ((payload: ByteString) => Promise<void> | undefined) | undefined;

@@ -4,13 +4,12 @@
  */
 
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
-import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { keyPart } from "../../../kv/names.ts";
 import { encodeKeyTime, OrderedIds } from "../../../kv/ordered-ids.ts";
 import { deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
 import type { TxnBatcher, WriteResult } from "../../../session/txn-batcher.ts";
-import { logFailure } from "../../handlers/failure-log.ts";
+import type { FailureLog } from "../../handlers/failure-log.ts";
 import { entryOf, type QueueEntry } from "./entry.ts";
 import { decodeLenient, encodeStored } from "./envelope.ts";
 import { formatGuard } from "./format-version.ts";
@@ -23,14 +22,15 @@ const PROMOTION_BUDGET_MS = 1_000;
 
 /** Promotes due messages until a batch is not full, or for `PROMOTION_BUDGET_MS`. */
 export async function promoteAll(
-  store: Store,
   layout: Layout,
   batcher: TxnBatcher,
+  failureLog: FailureLog,
   ctx: OperationContext,
 ): Promise<void> {
+  const { store } = batcher.session;
   const deadline = store.clock.now() + PROMOTION_BUDGET_MS;
   for (let moved = MAX_BATCH; moved === MAX_BATCH && store.clock.now() < deadline; ) {
-    moved = await promote(store, layout, batcher, ctx);
+    moved = await promote(layout, batcher, failureLog, ctx);
   }
 }
 
@@ -38,11 +38,12 @@ export async function promoteAll(
  * Promotes up to `MAX_BATCH` due messages, and dead-letters malformed ones. Returns how many messages this call moved.
  */
 export async function promote(
-  store: Store,
   layout: Layout,
   batcher: TxnBatcher,
+  failureLog: FailureLog,
   ctx: OperationContext,
 ): Promise<number> {
+  const { store } = batcher.session;
   const from = layout.allDelayed;
   const rangeEnd = `${from}${encodeKeyTime(store.clock.wallClock() + 1)}`;
   // Use a session read, because all consumers make this read at the same time. A stale result is safe, because the
@@ -69,7 +70,7 @@ export async function promote(
         request: { compare, success, failure: [] },
       });
       const failure = { id: messageId, attempt: 0, reason: dead.reason };
-      if (succeeded) logFailure(store.clock, `the queue at ${layout.prefix}`, "message", failure);
+      if (succeeded) failureLog.report("message", failure);
       return succeeded;
     }
     const groupKey = envelope.k === undefined ? null : keyPart(envelope.k, "a message's key");

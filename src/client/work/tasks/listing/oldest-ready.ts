@@ -1,7 +1,6 @@
 /** Finds since when the oldest ready task of a type has been ready, from the first unclaimed message of each priority. */
 
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
-import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../kv/multi-read.ts";
 import { getOp, prefixEnd } from "../../../kv/requests.ts";
@@ -20,9 +19,6 @@ export const MAX_CLAIMS = 10_000;
 /** How many interrupted tasks are passed over to find one that has waited behind them. */
 const MAX_INTERRUPTED = 500;
 const COUNTS_PER_READ = 100;
-
-/** By task type: the attempt that a client has last found without its worker, and when it first did. */
-const crashes = new WeakMap<Store, Map<string, { readonly revision: number; readonly seenAt: number }>>();
 
 /**
  * Returns a time in Unix milliseconds, or null if no task is ready.
@@ -134,10 +130,7 @@ export async function readyTimeOf(
 }
 
 /** The expiry of a lease leaves no time in the store. */
-function crashSeenAt({ store, type }: TaskTypeContext, { modRevision: revision }: KeyValue): number {
-  const known = crashes.get(store)?.get(type);
-  if (known?.revision === revision) return known.seenAt;
-  const seenAt = store.clock.wallClock();
-  crashes.set(store, new Map(crashes.get(store)).set(type, { revision, seenAt }));
-  return seenAt;
+function crashSeenAt({ store, state }: TaskTypeContext, { modRevision: revision }: KeyValue): number {
+  if (state.lastCrash?.revision !== revision) state.lastCrash = { revision, seenAt: store.clock.wallClock() };
+  return state.lastCrash.seenAt;
 }

@@ -5,9 +5,11 @@
 
 import type { Store } from "../../../connection/store.ts";
 import type { CallerScope } from "../../../context/guesses/caller-scope.ts";
+import { describeNamed } from "../../../kv/names.ts";
 import { OrderedIds } from "../../../kv/ordered-ids.ts";
 import { SharedTable } from "../../../session/shared-state.ts";
 import type { TtlLeases } from "../../../session/ttl-leases.ts";
+import { HandlerState } from "../../handlers/handler-state.ts";
 import { QueueState } from "../../queue/queue-state.ts";
 import type { Layout } from "../../queue/store/layout.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
@@ -49,12 +51,23 @@ export class TaskTypeState {
   uniqueLookups: UniqueLookups | undefined;
   /** The read of the encryption mark that concurrent `schedules.put` calls share. */
   markRead: Promise<void> | undefined;
+  /** The attempt that was last found without its worker, and when that was first seen (`../listing/oldest-ready.ts`). */
+  lastCrash: { readonly revision: number; readonly seenAt: number } | undefined;
+  /** The tasks whose handler called a missing step after its run had ended, and how much later, in ms. */
+  readonly lateReplays: Map<string, number> = new Map();
+  /** Until when replays are hurried (`../../workflows/run/divergence/paced-replay.ts`). */
+  hurriedUntil: number = Number.NEGATIVE_INFINITY;
+  /** Delivers the messages of `tx.send`. The type's workers share the function, or they would be reported as duplicates. */
+  sendingHandler: unknown;
   readonly #store: Store;
+  readonly #type: string;
+  #handlers: HandlerState | undefined;
   #queue: QueueState | undefined;
   #taskIds: OrderedIds | undefined;
 
   constructor(store: Store, type: string) {
     this.#store = store;
+    this.#type = type;
     this.completions = new CompletionWatcher(store, type);
     this.deadlines = new DeadlineLeases(store);
   }
@@ -63,6 +76,11 @@ export class TaskTypeState {
   queueState(layout: Layout): QueueState {
     this.#queue ??= new QueueState(this.#store, layout);
     return this.#queue;
+  }
+
+  get handlers(): HandlerState {
+    this.#handlers ??= new HandlerState(this.#store.clock, describeNamed("task type", this.#type));
+    return this.#handlers;
   }
 
   get taskIds(): OrderedIds {

@@ -1,9 +1,7 @@
 /** Creates a worker and its consumer from the options of both the type and the worker. */
 
 import { refuseInReplay } from "../../../context/replay-guard.ts";
-import { describeNamed } from "../../../kv/names.ts";
 import { taskMetrics } from "../../../telemetry/task-metrics.ts";
-import { rejectSecondDefinition, trackWorker } from "../../handlers/running-workers.ts";
 import { Tickets } from "../../queue/claims/tickets.ts";
 import type { Queue } from "../../queue/queue.ts";
 import { DEFAULT_STEPS } from "../../workflows/options/step-defaults.ts";
@@ -28,9 +26,9 @@ export function startWorker<Out>(
   isDefinition = false,
 ): TaskWorker<Out> {
   const { handler, settings: batch } = typeof work === "function" ? { handler: work, settings: null } : work;
-  const [client, source] = [typeContext.store, describeNamed("task type", typeContext.type)];
+  const { source, workers } = typeContext.state.handlers;
   refuseInReplay(`a worker of ${source}`);
-  if (isDefinition && options.replace !== true) rejectSecondDefinition({ client, source, handler });
+  if (isDefinition && options.replace !== true) workers.rejectSecondDefinition(handler);
   const { sharedStarts = false, concurrency = 1, onShutdown } = options;
   const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = typeOptions;
   const { heartbeatMs = Number.POSITIVE_INFINITY, startMs = null, perKey = {} } = typeOptions;
@@ -84,14 +82,5 @@ export function startWorker<Out>(
     work,
     options,
   );
-  return trackWorker(worker, {
-    client,
-    clock: client.clock,
-    source,
-    handler,
-    consumer,
-    replace: options.replace,
-    isDefinition,
-    registry: queue.registry,
-  });
+  return workers.track(worker, { handler, consumer, replace: options.replace, isDefinition, registry: queue.registry });
 }

@@ -125,7 +125,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#parts = parts;
     this.#pool = { concurrency, sharedLimit, type: parts.typeContext.type };
     const activity = new ActivityRecorder(parts.typeContext);
-    this.#events = new WorkerEvents(parts.typeContext.store.clock, activity);
+    this.#events = new WorkerEvents(parts.typeContext.state.handlers, activity);
     // Prefetch beyond the concurrency only if handlers are very fast. Otherwise prefetched tasks would wait while other
     // workers are idle.
     const setPrefetch = (count: number): void => {

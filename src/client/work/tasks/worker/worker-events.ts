@@ -2,13 +2,11 @@
  * Defines and emits the events of a task worker. The client also runs outside Node, so this does not use
  * `EventEmitter`.
  */
-import type { Clock } from "../../../../environment.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
 import { outsideHoldScope } from "../../../context/hold-scope.ts";
-import { describeNamed } from "../../../kv/names.ts";
-import { logFailure } from "../../handlers/failure-log.ts";
+import type { HandlerState } from "../../handlers/handler-state.ts";
 import type { TaskStepFailed } from "../../workflows/run/failure-event.ts";
 import type { ActivityRecorder } from "./activity-recorder.ts";
 
@@ -50,12 +48,12 @@ export class WorkerEvents {
     failed: new Set(),
     stepFailed: new Set(),
   };
-  readonly #clock: Clock;
+  readonly #handlers: HandlerState;
   readonly #activity: ActivityRecorder;
 
-  constructor(clock: Clock, activity: ActivityRecorder) {
+  constructor(handlers: HandlerState, activity: ActivityRecorder) {
     this.#activity = activity;
-    this.#clock = clock;
+    this.#handlers = handlers;
   }
 
   on<Name extends EventName>(name: Name, listener: Listener<Name>): void {
@@ -72,7 +70,7 @@ export class WorkerEvents {
   emit<Name extends "completed" | "failed">(name: Name, event: TaskWorkerEvents[Name]): void {
     this.#activity.count("willRetry" in event ? (event.willRetry ? "retried" : "failed") : "done");
     if ("willRetry" in event && !event.willRetry)
-      logFailure(this.#clock, describeNamed("task type", event.type), "task", event, this.#listeners.failed.size > 0);
+      this.#handlers.failureLog.report("task", event, this.#listeners.failed.size > 0);
     this.#notify(name, event);
   }
 
@@ -86,7 +84,7 @@ export class WorkerEvents {
     if (this.#listeners[name].size === 0) return;
     for (const listener of Array.from(this.#listeners[name])) {
       (async () => await outsideHoldScope(() => listener(event)))().catch((error: unknown) => {
-        logOf(this.#clock).warnOnce(
+        logOf(this.#handlers.clock).warnOnce(
           `a task worker's "${name}" listener threw ${reasonOf(error)}`,
           "QUORATE_LISTENER_ERROR",
         );

@@ -19,11 +19,6 @@ const MAX_GRACE_MS = 600_000;
 const MAX_SLOW_MS = 60_000;
 const MAX_LATE_TASKS = 10_000;
 
-/** For each type, the tasks whose handler called the missing step after its run had ended, and how much later, in ms. */
-const lateTasks = new WeakMap<object, Map<string, number>>();
-/** For each type, until when its replays are hurried. */
-const hurriedUntil = new WeakMap<object, number>();
-
 export class PacedReplay {
   readonly #parts: StepRunnerParts;
   readonly #timeoutMs: number;
@@ -40,7 +35,7 @@ export class PacedReplay {
     this.#parts = parts;
     this.#timeoutMs = timeoutMs;
     this.#blockWaits = blockWaits;
-    this.#lateMs = lateTasks.get(parts.typeContext)?.get(parts.delivery.value.id);
+    this.#lateMs = parts.typeContext.state.lateReplays.get(parts.delivery.value.id);
     this.#startedAt = this.#now;
   }
 
@@ -48,9 +43,10 @@ export class PacedReplay {
   expect(missing: Step, giveUp: () => void): void {
     if (this.#grace !== null) return;
     const { typeContext, slot, holdsLimitSlot, log } = this.#parts;
+    const { state } = typeContext;
     const { clock, random } = typeContext.store;
     const delaysOthers = slot?.beginCheck() !== true || holdsLimitSlot?.() === true;
-    const isHurried = delaysOthers && this.#now < (hurriedUntil.get(typeContext) ?? Number.NEGATIVE_INFINITY);
+    const isHurried = delaysOthers && this.#now < state.hurriedUntil;
     this.#pauses ??= pausesOf(log.loaded);
     const baseMs = isHurried ? HURRIED_GRACE_MS : MIN_GRACE_MS + 2 * (this.#pauses.get(missing.started) ?? 0);
     const neededMs = baseMs + 2 * (this.#lateMs ?? 0);
@@ -58,7 +54,7 @@ export class PacedReplay {
     const graceMs = Math.min(neededMs, MAX_GRACE_MS, this.#timeoutMs / 2.5) * (1 + random.uint32() / 2 ** 34);
     const onExpired = (): void => {
       const until = this.#now + HURRY_FACTOR * graceMs;
-      if (!isHurried) hurriedUntil.set(typeContext, Math.max(until, hurriedUntil.get(typeContext) ?? until));
+      if (!isHurried) state.hurriedUntil = Math.max(until, state.hurriedUntil);
       giveUp();
     };
     this.#blockWaits(new Promise((unblock) => (this.#grace = { timer: clock.after(graceMs, onExpired), unblock })));
@@ -84,8 +80,8 @@ export class PacedReplay {
   onLateCall(name: string): void {
     if (this.#missed?.step.name !== name) return;
     const { typeContext, delivery } = this.#parts;
-    const tasks = lateTasks.get(typeContext) ?? new Map<string, number>();
-    lateTasks.set(typeContext, tasks.set(delivery.value.id, (this.#lateMs ?? 0) + this.#now - this.#missed.at));
+    const tasks = typeContext.state.lateReplays;
+    tasks.set(delivery.value.id, (this.#lateMs ?? 0) + this.#now - this.#missed.at);
     if (tasks.size > MAX_LATE_TASKS) tasks.delete(tasks.keys().next().value ?? "");
     this.#missed = null;
   }
