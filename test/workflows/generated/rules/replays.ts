@@ -83,11 +83,16 @@ export function* decisions(history: History): Findings {
       continue;
     }
     const first = binding.get(next.at);
-    const isLossy = history.lossyReads.some(({ run, time }) => run === next.run && time < next.time);
+    const isLossy = followsLossyRead(history, next);
     const hasChanged = first && describe(first) !== describe(next) && !mayChange(history, first, next.time);
-    // A run that lists the class must return to the first answer.
-    const lacksClass = hasChanged && isLossy && first.error === next.error && callsNoStep(history, next);
-    if (!lacksClass && (hasConsequence || (!first && precedesSuspension(history, next)))) binding.set(next.at, next);
+    const lacksClass =
+      hasChanged &&
+      first.error === next.error &&
+      callsNoStep(history, next) &&
+      (isLossy || followsLossyRead(history, first));
+    // The answer of a run that knows the class is the one that later runs must give.
+    const isKept = lacksClass && isLossy;
+    if (!isKept && (hasConsequence || (!first && precedesSuspension(history, next)))) binding.set(next.at, next);
     if (!hasChanged) continue;
     const detail = `${next.at}: ${describe(first)}, then ${describe(next)}`;
     if (isLossy && !hasConsequence) yield tolerated("a replay stopped at what an error's copy has lost", detail);
@@ -129,8 +134,11 @@ function callsNoStep(history: History, { at, run, time }: Decision): boolean {
 
 /** Whether the run had read what an error's copy has lost, and neither ran a step nor committed after the event. */
 function wasStopped(history: History, event: Event): boolean {
-  const isLossy = history.lossyReads.some(({ run, time }) => run === event.run && time < event.time);
-  return isLossy && !history.isFollowed(event) && !history.hasCommitted(event.run);
+  return followsLossyRead(history, event) && !history.isFollowed(event) && !history.hasCommitted(event.run);
+}
+
+function followsLossyRead({ lossyReads }: History, event: Event): boolean {
+  return lossyReads.some(({ run, time }) => run === event.run && time < event.time);
 }
 
 /** Only a suspension, a fault or a refusal ends a run without the handler noticing. */
