@@ -8,7 +8,7 @@ const sender = "src/client/work/queue/send/sender.ts";
 const delivery = "src/client/work/queue/delivery/delivery.ts";
 const messageState = "src/client/work/handlers/attempts/message-state.ts";
 const attemptCount = "src/client/work/queue/store/attempt-count.ts";
-const schedules = "src/client/work/schedules/schedules.ts";
+const schedules = "src/client/work/schedules/scheduler.ts";
 const settler = "src/client/work/tasks/worker/task-settler.ts";
 
 export const work: readonly Mutant[] = [
@@ -265,7 +265,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A schedule is advanced in a separate transaction before its task is submitted, so a crash in between skips that run.",
-    source: "client/work/schedules/schedules.ts; Kubernetes CronJob limitations",
+    source: "client/work/schedules/scheduler.ts; Kubernetes CronJob limitations",
     engine: "any",
     profile: "schedules",
     patches: [
