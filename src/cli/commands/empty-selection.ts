@@ -1,8 +1,10 @@
 /** Explains why a filter has matched no task, if the name of its type or step may be mistyped. */
+
+import { hasKeys } from "../../client/kv/list-names.ts";
+import { namePrefix } from "../../client/kv/names.ts";
 import type { LibraryContext } from "../client-options.ts";
 import { oneLine } from "../failure.ts";
 import { warn } from "../terminal.ts";
-import { hasKeys } from "./known-name.ts";
 import type { Selection } from "./task-filter.ts";
 import { jsonText } from "./work-arguments.ts";
 
@@ -31,7 +33,7 @@ async function problemOf(
   type: string,
   step: string | undefined,
 ): Promise<string | null> {
-  if (!(await hasKeys({ q, call }, "task", type)))
+  if (!(await hasKeys(q.store, namePrefix("task", type), call)))
     return `the type ${jsonText(type)} has no tasks and no workers: "quorate task list" shows the types`;
   if (step === undefined) return null;
   const stop = new AbortController();

@@ -1,8 +1,9 @@
 /** Refuses to pause or limit a task type or queue whose name is probably misspelled, because the change would create it. */
+
 import type { Command } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
+import { hasKeys } from "../../client/kv/list-names.ts";
 import { namePrefix } from "../../client/kv/names.ts";
-import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import type { LibraryContext } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import { jsonText } from "./work-arguments.ts";
@@ -18,8 +19,8 @@ export function addAllowUnknown(command: Command, kind: Kind): Command {
 
 export async function requireKnown(context: Context, command: Command, kind: Kind, name: string): Promise<void> {
   if (command.opts<{ allowUnknown?: true }>().allowUnknown) return;
-  // A role may be allowed to make the change, and not to read the other keys.
-  if (await hasKeys(context, kind, name).catch(ifDenied(true))) return;
+  // Workers, settings and pauses have keys under the name too. A role may be allowed to make the change, and not to read them.
+  if (await hasKeys(context.q.store, namePrefix(kind, name), context.call).catch(ifDenied(true))) return;
   const schedules = kind === "task" ? await context.q.schedules.list(context.call).catch(ifDenied([])) : [];
   if (schedules.some(({ task }) => task === name)) return;
   for await (const row of context.q.store.databaseServer?.inboxRows?.(context.call ?? {}) ?? [])
@@ -27,13 +28,6 @@ export async function requireKnown(context: Context, command: Command, kind: Kin
   throw usageError(
     `the store has no ${NOUNS[kind]} ${jsonText(name)}: check the name with "quorate ${kind} list", or add --allow-unknown`,
   );
-}
-
-/** Workers, settings and pauses have keys under the name too. */
-export async function hasKeys({ q, call }: Context, kind: Kind, name: string): Promise<boolean> {
-  const prefix = namePrefix(kind, name);
-  const first = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), keysOnly: true, limit: 1, maxCount: 0 });
-  return (await q.store.range(first, call)).kvs.length > 0;
 }
 
 function ifDenied<T>(value: T): (error: unknown) => T {

@@ -6,6 +6,11 @@ import type { CallOptions, GrantedRange, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { prefixEnd, prefixRange, rangeRequest } from "./requests.ts";
 
+export async function hasKeys(store: Store, prefix: ByteString, options?: CallOptions): Promise<boolean> {
+  const first = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), keysOnly: true, limit: 1, maxCount: 0 });
+  return (await store.range(first, options)).kvs.length > 0;
+}
+
 /**
  * Yields every name of the given kind that has at least one key, in byte order. Each name costs one round trip.
  * @param ignored matches the keys that do not count, after their name's prefix
