@@ -69,3 +69,29 @@ test("a running consumer or worker keeps its state, however many other names are
   assert.ok(stateOfType() === typeState.deref());
   await world.runUntil(q.close());
 });
+
+test("replace finds an earlier worker or processor, however many other names are used", async () => {
+  const { world, q } = setUp();
+  const startAll = (name: string, options = {}) => [
+    q.tasks.type(name).work(async () => undefined, options),
+    q.queue(name).process(async () => undefined, options),
+    q
+      .topic(name)
+      .group("g")
+      .process(async () => undefined, options),
+  ];
+  const ended = startAll("busy").map((worker) => worker.ended);
+  for (let at = 0; at < 600; at++) {
+    q.tasks.type(`name ${at}`);
+    q.queue(`name ${at}`);
+    q.topic("busy").group(`name ${at}`);
+  }
+  for (let at = 0; at < 600; at++) q.topic(`name ${at}`);
+  await collect();
+  let count = 0;
+  for (const promise of ended) void promise.then(() => count++);
+  startAll("busy", { replace: true });
+  await world.advance(5_000);
+  assert.equal(count, 3);
+  await world.runUntil(q.close());
+});
