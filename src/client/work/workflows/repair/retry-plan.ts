@@ -117,8 +117,10 @@ export function prepareRetry(
     ),
   );
   const open = steps.filter((step) => step.kind === "receive" && step.state === "waiting" && step !== first);
+  // A receive that has lost again since that retry has no claim to a message, although one may have its number.
+  const mayHaveLost = open.filter((step) => step.hasLost === true || !served.has(step));
   const losers = new Set(
-    waitsAgain ? open.filter((step) => !served.has(step) && hasLostRace(id, data, step, steps, waitsAgain)) : [],
+    waitsAgain ? mayHaveLost.filter((step) => hasLostRace(id, data, step, steps, waitsAgain)) : [],
   );
   const firstMessageFor = (step: Step): number | undefined => {
     if (losers.has(step)) return sent;
