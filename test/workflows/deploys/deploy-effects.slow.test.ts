@@ -1,5 +1,6 @@
 /** A deploy neither repeats nor skips an effect. */
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { test } from "node:test";
 import { snooze } from "../../../src/client/context/snooze.ts";
 import { NonRetryableError } from "../../../src/client/work/handlers/non-retryable.ts";
@@ -126,6 +127,47 @@ for (const [change, first] of Object.entries({
     await assertClean(name);
   });
 }
+
+/** Registers a cleanup, and fails before any later step is stored. */
+const failsEarly =
+  (events, first = plan) =>
+  async (_, task) => {
+    await first(task);
+    task.onCancel("destroy", () => events.push("destroy"));
+    throw new Error("broken");
+  };
+
+test("a cancellation waits if an added step hides a cleanup that no stored step follows", async () => {
+  const events = [];
+  const { task, deploy, run, world, warnings } = await begin(failsEarly(events), { attempts: 1 });
+  const audited = (context) => plan(context).then(() => context.step("audit", () => events.push("audit")));
+  await deploy(failsEarly(events, audited));
+  await run(task.cancel());
+  await world.advance(110_000);
+  assert.match(warnings().join("\n"), /^QUORATE_CLEANUP_BLOCKED.*stops at the new step "audit".*$/);
+  await deploy(failsEarly(events, (context) => (context.patched("p") ? audited(context) : plan(context))));
+  await assert.rejects(run(task.result()), CANCELLED);
+  assert.deepEqual(events, ["destroy"]);
+});
+
+test("a removed cleanup does not delay the cancellation of a task that waits, or runs a step", async () => {
+  for (const last of [
+    (context) => context.receive("m"),
+    (context) => context.step("long", ({ signal }) => once(signal, "abort")),
+  ]) {
+    const handler = (hasCleanup) => async (_, context) => {
+      await plan(context);
+      if (hasCleanup) context.onCancel("destroy", assert.fail);
+      await last(context);
+    };
+    const { task, deploy, run, world, warnings } = await begin(handler(true));
+    await deploy(handler(false));
+    await world.advance(1_000);
+    await run(task.cancel());
+    await assert.rejects(run(task.result({ timeoutMs: 4_000 })), CANCELLED);
+    assert.match(warnings().join("\n"), /^QUORATE_CLEANUP_FAILED.*$/);
+  }
+});
 
 test("a removed step does not delay a cleanup, and a handler can give one up", async () => {
   for (const [first, expected, outcome] of [

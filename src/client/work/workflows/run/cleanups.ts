@@ -7,7 +7,7 @@ import { isNonRetryableError } from "../../handlers/non-retryable.ts";
 import { endsWithin } from "../../handlers/shutdown.ts";
 import { changedPath } from "../../tasks/state/errors.ts";
 import { decodeCleanups, encodeCleanups } from "../history/cleanup-marker.ts";
-import { PATHS, type Step } from "../history/step-format.ts";
+import { PATHS } from "../history/step-format.ts";
 import { PATH_RECHECK_MS, type PathGuard } from "./divergence/path-guard.ts";
 import type { Replay } from "./replay.ts";
 import type { Actions, StepCalls, StepHost } from "./run-parts.ts";
@@ -28,7 +28,7 @@ export interface CleanupRunner extends AttemptRunner, Pick<StepCalls, "mark"> {
   readonly scheduler: AttemptRunner["scheduler"] & Pick<Scheduler, "wake">;
   readonly results: AttemptRunner["results"] & Pick<StepResults, "copies">;
   readonly functions: Pick<StepFunctions, "run" | "caller">;
-  readonly replay: Pick<Replay, "isBehind" | "unreached" | "ignore">;
+  readonly replay: Pick<Replay, "isBehind" | "unreached" | "unknownCall" | "ignore">;
   readonly guard: Pick<PathGuard, "tryOtherInput" | "advice">;
   readonly isCleaning: boolean;
   replayOnly(isComplete: () => boolean, containsRefusal: (refusal: Error) => boolean): Promise<void>;
@@ -86,7 +86,7 @@ export class Cleanups {
     const isComplete = (): boolean => this.#registered.length >= Math.max(1, count);
     const containsRefusal = (refusal: Error): boolean => {
       if (runner.isCleaning && runner.functions.caller.is === "handler") return true;
-      if (!runner.isCleaning && (this.isBehind || this.#blockedBefore(startedAfter) !== undefined)) return false;
+      if (!runner.isCleaning && (this.isBehind || this.#obstacle(startedAfter) !== undefined)) return false;
       this.#refusal ??= refusal;
       return true;
     };
@@ -96,22 +96,22 @@ export class Cleanups {
       if (runner.isStoredFailure(error) || this.#refusal !== null) return;
       const givesUp = isNonRetryableError(error);
       if (givesUp && count === 0 && runner.replay.unreached.length === 0) return;
-      if (!givesUp && this.#blockedBefore(startedAfter) !== undefined) return;
-      if (!isComplete() || this.#blockedBefore(startedAfter) !== undefined) throw error;
+      if (!givesUp && this.#obstacle(startedAfter) !== undefined) return;
+      if (!isComplete() || this.#obstacle(startedAfter) !== undefined) throw error;
     });
     await Promise.race([replayed, ended]);
     // A cleanup may need the result of a step that finished after another branch had failed.
     await runner.whenIdle();
-    if (this.#blockedBefore(startedAfter) !== undefined) {
+    if (this.#obstacle(startedAfter) !== undefined) {
       const timeoutMs = Math.min(SLOW_BRANCH_MS, runner.host.timeoutMs / 4);
       await endsWithin(typeContext.store.clock, ended, { timeoutMs, signal: runner.host.signal });
     }
-    const unreached = this.#blockedBefore(startedAfter);
-    if (unreached !== undefined) {
+    const obstacle = this.#obstacle(startedAfter);
+    if (obstacle !== undefined) {
       if (runner.guard.tryOtherInput()) return;
-      warnCleanupBlocked(typeContext, delivery.value.id, unreached);
+      warnCleanupBlocked(typeContext, delivery.value.id, obstacle);
       runner.endReplay(onReplayed());
-      const problem = `its cleanup cannot start, because its replay does not reach the stored ${describeStep(unreached)}. ${runner.guard.advice}`;
+      const problem = `its cleanup cannot start, because its replay ${obstacle}. ${runner.guard.advice}`;
       return runner.host.postpone(changedPath(problem), PATH_RECHECK_MS);
     }
     const cleanups = this.#registered.toReversed();
@@ -143,16 +143,18 @@ export class Cleanups {
     return await running;
   }
 
-  /** If the replay lacks both a cleanup step and a stored step, which that may have to undo, returns the stored step. */
-  #blockedBefore(lastStart: number): Step | undefined {
-    const { unreached } = this.#runner.replay;
-    if (this.isBehind) return unreached[0];
+  /** Says why the replay lacks a cleanup step. Returns undefined if it lacks none, or the handler no longer has that step. */
+  #obstacle(lastStart: number): string | undefined {
+    const { unreached, unknownCall } = this.#runner.replay;
+    const unreachedStep = unreached[0] && `does not reach the stored ${describeStep(unreached[0])}`;
+    // A crash leaves no trace of the step that follows a registration, although it may have had its effect.
+    if (this.isBehind) return unreachedStep ?? (unknownCall && `stops at the new ${describeStep(unknownCall)}`);
     // Added cleanup steps can make up the number. But if the replay has got to the end, the last one was only renamed.
     const last = this.#runner.parts.log.data.get(PATHS.lastCleanup) ?? "";
     const lacksLast =
       last.startsWith(this.#identify(this.#storedCount, "")) &&
       !this.#registered.some(({ name }) => this.#identify(this.#storedCount, name) === last);
-    return lacksLast && unreached.at(-1)?.started === lastStart ? unreached[0] : undefined;
+    return lacksLast && unreached.at(-1)?.started === lastStart ? unreachedStep : undefined;
   }
 
   /** The run and the count show whether the marker is current. */

@@ -1,10 +1,12 @@
 /** Matches the calls of one run of a handler with the steps that earlier runs have stored. */
+
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { StepKind } from "../../tasks/state/record.ts";
 import { BranchMessages } from "../history/branch-messages.ts";
 import { generationAfter } from "../history/generations.ts";
 import { PATHS, type Step, type StepIdentity } from "../history/step-format.ts";
 import { descendantsOf, isUnplaced, triggersOf } from "../history/step-order.ts";
+import type { StepPromise } from "./guesses/step-promise.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 
 /** A handler that reaches no stored step for this long is doing new work. */
@@ -28,6 +30,7 @@ export class Replay {
   readonly #branchMessages: BranchMessages;
   /** What that has given for the last call. */
   #firstMessage: number | undefined;
+  readonly #unknownCalls = new Map<StepPromise<unknown>, StepIdentity>();
   #hasMovedOn = false;
   #advancedAt: number;
 
@@ -68,6 +71,17 @@ export class Replay {
   /** The steps that an earlier run has started, with or without an outcome, and that this one has not called. */
   get unreached(): Step[] {
     return [...this.#uncalled.values()].filter((step) => this.#remaining.has(step) || this.#interrupted.has(step));
+  }
+
+  /** Records a call of a cancelled task that has no stored step, and so stays pending. */
+  onUnknownCall(identity: StepIdentity, promise: StepPromise<unknown>): void {
+    this.#unknownCalls.set(promise, identity);
+  }
+
+  /** The first such call that the handler awaits. */
+  get unknownCall(): StepIdentity | undefined {
+    for (const [{ isAwaited }, identity] of this.#unknownCalls) if (isAwaited) return identity;
+    return undefined;
   }
 
   /** Whether the handler is repeating what an earlier run did. */

@@ -421,6 +421,7 @@ export class StepRunner implements StepCalls {
         return this.wait(decision.step, call);
       case "hold":
         if (decision.step !== undefined) actions.onStored?.(decision.step);
+        else if (found === undefined) this.replay.onUnknownCall(identity, promise);
     }
   }
 

@@ -141,10 +141,10 @@ export function warnCleanupsMissing(typeContext: TaskTypeContext, id: string, fo
 }
 
 /** Appears for each task, because it stays unfinished until the handler changes. */
-export function warnCleanupBlocked(typeContext: TaskTypeContext, id: string, { kind, name }: Step): void {
+export function warnCleanupBlocked(typeContext: TaskTypeContext, id: string, obstacle: string): void {
   const problem =
     `the cancellation of the task ${id} is waiting, ` +
-    `because its replay reaches neither all its cleanup steps nor the stored ${kind} ${JSON.stringify(name)}. ` +
+    `because its replay lacks a cleanup step, and ${obstacle}. ` +
     "Deploy the handler that it ran with, or guard the change with task.patched() and task.hasStep(). " +
     "To give up the cleanup, throw a NonRetryableError for this task at the start of the handler, and remove() the failed task";
   warn(typeContext, "QUORATE_CLEANUP_BLOCKED", problem, problem);
