@@ -6,7 +6,7 @@ import { locks } from "./locks.ts";
 import { cancellations, snoozes, unhandled } from "./lost-work.ts";
 import { messages, requests } from "./messages.ts";
 import { errors, refusals } from "./refusals.ts";
-import { decisions, identity, once, path } from "./replays.ts";
+import { decisions, identity, once, path, sameNameInBothBranches } from "./replays.ts";
 import { effects, outputs } from "./writes.ts";
 
 export const RULES: Record<string, (history: History) => Findings> = {
@@ -34,6 +34,9 @@ export function check(history: History): Finding[] {
   // It may then take another branch, which no later worker can repair.
   const guess = history.lossyReads.find(({ isByRelease }) => isByRelease);
   if (guess) return [tolerated("not checked: the release tested what an error's copy has lost", guess.at)];
+  // Its calls are those of a handler that follows its history.
+  const shared = sameNameInBothBranches(history);
+  if (shared) return [tolerated("not checked: both branches for an unlisted class began with one name", shared.at)];
   return Object.entries(RULES).flatMap(([name, rule]) =>
     Array.from(rule(history), (finding) => ({ ...finding, kind: `${name}: ${finding.kind}` })),
   );

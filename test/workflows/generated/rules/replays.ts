@@ -132,6 +132,23 @@ function callsNoStep(history: History, { at, run, time }: Decision): boolean {
     .every((call) => finalizers.some((each) => each === history.instructionAt(call.at)));
 }
 
+/** Finds a test of an unlisted class whose wrong branch begins with another call of the name that followed the right one. */
+export function sameNameInBothBranches(history: History): Decision | undefined {
+  const nextCall = (event: Event): string | undefined =>
+    history.calls.find(({ run, time }) => run === event.run && time > event.time)?.at;
+  const pair = successive(history.decisions, ({ at }) => at).find(([first, next]) => {
+    const [right, wrong] = [nextCall(first), nextCall(next)];
+    if (right === undefined || wrong === undefined || right === wrong) return false;
+    if (first.choice === next.choice || first.error !== next.error || !followsLossyRead(history, next)) return false;
+    const node = history.instructionAt(next.at);
+    const isSameKind = history.instructionAt(right)?.kind === history.instructionAt(wrong)?.kind;
+    return (
+      node?.kind === "try" && node.test === "unlisted" && isSameKind && history.nameAt(right) === history.nameAt(wrong)
+    );
+  });
+  return pair?.[1];
+}
+
 /** Whether the run had read what an error's copy has lost, and neither ran a step nor committed after the event. */
 function wasStopped(history: History, event: Event): boolean {
   return followsLossyRead(history, event) && !history.isFollowed(event) && !history.hasCommitted(event.run);
