@@ -134,8 +134,9 @@ function callsNoStep(history: History, { at, run, time }: Decision): boolean {
 
 /** Finds a test of an unlisted class whose wrong branch begins with another call of the name that followed the right one. */
 export function sameNameInBothBranches(history: History): Decision | undefined {
+  const steps = history.calls.filter(({ at }) => history.instructionAt(at)?.kind !== "onCancel");
   const nextCall = (event: Event): string | undefined =>
-    history.calls.find(({ run, time }) => run === event.run && time > event.time)?.at;
+    steps.find(({ run, time }) => run === event.run && time > event.time)?.at;
   const pair = successive(history.decisions, ({ at }) => at).find(([first, next]) => {
     const [right, wrong] = [nextCall(first), nextCall(next)];
     if (right === undefined || wrong === undefined || right === wrong) return false;
