@@ -6,7 +6,9 @@ import { broken, type Findings } from "./finding.ts";
 /** An effect commits once, if and only if its owner does: a step that succeeded, or the run that completed the task. */
 export function* effects(history: History): Findings {
   for (const [key, { value, version }] of history.committed) {
-    const effect = history.effects.findLast((each) => each.key === key && each.value === value);
+    // A run that has ended may add the same effect after the last one has.
+    const added = history.effects.filter((each) => each.key === key && each.value === value);
+    const effect = added.find((each) => unfitOwner(history, each) === null) ?? added.at(-1);
     if (version !== 1) yield broken("committed twice", key);
     if (effect === undefined) yield broken("committed, but never added", key);
     const owner = effect && unfitOwner(history, effect);
