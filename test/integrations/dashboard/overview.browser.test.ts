@@ -11,8 +11,7 @@ import { stuckSaga, unhealthyService } from "./incident-data.ts";
 
 process.removeAllListeners("warning");
 const attentionOf = (page) => page.getByRole("region", { name: "Needs attention" });
-const loaded = (page) =>
-  page.waitForFunction('document.querySelector("main h1") && !document.querySelector("[aria-busy=true]")');
+const loaded = (page) => page.locator("body:not(:has([aria-busy=true])) main h1").waitFor();
 
 describe("the overview", { skip: missing(CHROMIUM) }, () => {
   let browser;
