@@ -117,6 +117,9 @@ export class Cleanups {
     const cleanups = this.#registered.toReversed();
     if (cleanups.length < count) warnCleanupsMissing(typeContext, delivery.value.id, cleanups.length, count);
     runner.endReplay(onReplayed());
+    // A replay can get further than any run before it. The next one must finish what this one begins.
+    if (cleanups.length > count)
+      await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count: cleanups.length, startedAfter })]]));
     const errors: unknown[] = [];
     for (const cleanup of cleanups) {
       try {
