@@ -1,5 +1,5 @@
 /** The rules about messages and requests, which only the top-level task receives. */
-import { type History, ROOT_ID, successive } from "../history.ts";
+import { type History, type Result, ROOT_ID, successive } from "../history.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 
 /** A message is taken once and in order, or stays pending. It never moves to a wait that had ended before it was sent. */
@@ -17,7 +17,8 @@ export function* messages(history: History): Findings {
       const ended = results.findLast(({ at, time }) => at === taking.at && time < message.time);
       // A retry opens the wait again, for the messages that are sent from then on.
       const retries = ended ? history.retriesBetween(ended.time, taking.time) : [];
-      if (ended && !retries.some(({ time, calledAt = time }) => calledAt < (message.acceptedAt ?? Infinity))) {
+      const isReopened = retries.some(({ time, calledAt = time }) => calledAt < (message.acceptedAt ?? Infinity));
+      if (ended && !isReopened && !isDisplaced(history, ended)) {
         const detail = `${message.id} to ${taking.at}`;
         yield ended.hasLost && retries.some(({ isRewind }) => isRewind)
           ? tolerated("a late message won a race that a rewind had restarted", detail)
@@ -53,6 +54,14 @@ export function* messages(history: History): Findings {
     if (missing.length > new Set(abandoned.map(({ at }) => at)).size)
       yield broken("lost", missing.map(({ id }) => id).join());
   }
+}
+
+/** Whether a retry has led to a new receive of that name before this one. Their order gives it this one's message. */
+function isDisplaced(history: History, ended: Result): boolean {
+  const retriedAt = history.retriesBetween(ended.time, Infinity).find(({ from }) => from)?.time ?? Infinity;
+  const isNew = (position: string): boolean =>
+    !history.calls.some(({ at, time }) => at === position && time < retriedAt);
+  return ended.value !== null && history.results.some(({ at, value }) => value === ended.value && isNew(at));
 }
 
 /** The caller of a request gets the first answer of a call that took it. */
