@@ -150,6 +150,23 @@ test("a cancellation waits if an added step hides a cleanup that no stored step 
   assert.deepEqual(events, ["destroy"]);
 });
 
+test("a cancellation that waits for a removed cleanup at an unstored step ends once the removal is guarded", async () => {
+  const events = [];
+  const handler = (hasCleanup) => async (_, context) => {
+    await plan(context);
+    if (hasCleanup(context)) context.onCancel("destroy", () => events.push("destroy"));
+    await context.step("create", () => events.push("create"));
+  };
+  const { task, deploy, run, world, warnings } = await begin(failsEarly(events), { attempts: 1 });
+  await deploy(handler(() => false));
+  await run(task.cancel());
+  await world.advance(110_000);
+  assert.match(warnings().join("\n"), /^QUORATE_CLEANUP_BLOCKED.*stops at the new step "create".*$/);
+  await deploy(handler((context) => !context.patched("no cleanup")));
+  await assert.rejects(run(task.result()), CANCELLED);
+  assert.deepEqual(events, ["destroy"]);
+});
+
 test("a removed cleanup does not delay the cancellation of a task that waits, or runs a step", async () => {
   for (const last of [
     (context) => context.receive("m"),
