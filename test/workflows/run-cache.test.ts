@@ -2,7 +2,6 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NonRetryableError } from "../../src/core.ts";
 import { countKeysRead } from "../jobs/program.ts";
-import { countResumeClaims } from "./resume-claim-fixture.ts";
 import { cachingFleet, collect } from "./run-cache-fixture.ts";
 import { onWrite, puts } from "./store-faults.ts";
 
@@ -47,13 +46,12 @@ for (const [where, options, submitOptions] of [
   });
 }
 
-test("a run continues from the cache when the resumption claims its task", async () => {
+test("a run continues from the cache after each message", async () => {
   const { run, runs, start, submit, send } = cachingFleet(collect);
-  const counts = countResumeClaims(start().store);
+  start();
   const task = await submit(3);
   for (const value of ["a", "b", "c"]) await send(task, value);
   assert.deepEqual([await run(task.result()), runs.length], [["a", "b", "c"], 1]);
-  assert.ok(counts.claims > 0);
 });
 
 test("a loop stays on one of three workers", async () => {

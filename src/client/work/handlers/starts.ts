@@ -5,7 +5,6 @@
  *     first claim, a handler is free ─▶ counted by the claim
  *     first claim, prefetched ────────▶ counted when it fails, or after running for `LATE_COUNT_MS`
  *     first claim, in a batch ────────▶ counted when it fails
- *     claim by a task's resumption ───▶ counted by the claim
  *     any other, and a last attempt ──▶ counted by a start write, just before its handler
  *
  * A crash can therefore hide at most one run of a message: its first.

@@ -42,7 +42,6 @@ import { FleetView } from "./fleet/fleet-view.ts";
 import { Partitions } from "./fleet/partitions.ts";
 import type { Sampler } from "./fleet/sample.ts";
 import type { EagerConsumer } from "./handoff/eager-start.ts";
-import type { LocalClaims } from "./handoff/local-claims.ts";
 import { PauseState } from "./store/pause.ts";
 
 export type { ConsumerOptions, ReceiveOptions };
@@ -177,11 +176,6 @@ export class Consumer<T> implements AsyncDisposable {
   /** @internal */
   fleetView(): FleetView {
     return this.#partitions.fleet;
-  }
-
-  /** @internal Returns undefined while nothing can claim a message in place of the fetch loop. */
-  localClaims(): LocalClaims | undefined {
-    return this.#fetcher.localClaims;
   }
 
   /** @internal Replaces how running attempts end when the client closes. `interrupt` must get them settled. */

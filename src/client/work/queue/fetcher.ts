@@ -22,7 +22,6 @@ import { Notifications } from "./fleet/notifications.ts";
 import type { IdlePartitions } from "./fleet/partitions.ts";
 import { Polling } from "./fleet/polling.ts";
 import { jittered } from "./fleet/shared-poll.ts";
-import type { LocalClaims } from "./handoff/local-claims.ts";
 import { Registration, type RegistrationOptions } from "./registration.ts";
 import { messageIdOf } from "./store/layout.ts";
 import { promote } from "./store/promotion.ts";
@@ -91,10 +90,6 @@ export class Fetcher implements ClaimControl {
   /** Whether the consumer is registered as paused, and has no claim in flight. */
   get isParked(): boolean {
     return this.#isParked;
-  }
-
-  get localClaims(): LocalClaims | undefined {
-    return this.#registration?.localClaims;
   }
 
   setPaused(isPaused: boolean): void {

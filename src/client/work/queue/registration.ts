@@ -70,11 +70,6 @@ export class Registration {
       this.inbox = new Inbox(batcher, layout, consumerId, receiver.accept, starts);
   }
 
-  /** Undefined unless this client may claim for the consumer, in a send or a resumption. */
-  get localClaims(): LocalClaims | undefined {
-    return this.#localClaims;
-  }
-
   async open(concurrency: number, weight: number): Promise<void> {
     const { layout, settings } = this.#options.queue;
     if (this.limited === undefined) this.help.onRegistering();
@@ -107,10 +102,9 @@ export class Registration {
     const { layout, description, isEager, sessions } = queue;
     const revisions = this.#entry?.revisions ?? null;
     partitions.wakeAll(sessions.store.clock.now());
-    const resumes = layout.hasHidden && queue.batchCapacity === undefined;
-    if ((isEager !== true && !resumes) || this.inbox === undefined || revisions === null) return;
+    if (isEager !== true || this.inbox === undefined || revisions === null) return;
     const names = { batcher: this.batcher, layout, description, consumerId: this.#consumerId };
     this.#localClaims = new LocalClaims({ ...names, ...revisions, ...this.#receiver, window, starts });
-    if (isEager === true) this.#eager = new EagerConsumer(this.#localClaims, this.#options.eagerConsumers);
+    this.#eager = new EagerConsumer(this.#localClaims, this.#options.eagerConsumers);
   }
 }

@@ -16,7 +16,7 @@ import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
 import { checkScenarios } from "../steps/scenarios/operations.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
-import { countEagerStarts, countHandoffs, countResumeClaims } from "../work/handoffs.ts";
+import { countEagerStarts, countHandoffs } from "../work/handoffs.ts";
 import type { World } from "../world/world.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
 import { RecipeWorkload } from "./workload.ts";
@@ -82,7 +82,6 @@ export class RecipeRun {
     if (plan.work !== null || plan.steps !== undefined) countFeatures(work, reference, world.observer.coverage);
     if ((plan.work ?? plan.steps)?.eagerStart === true) countEagerStarts(reference, world.observer.coverage);
     if (plan.steps !== undefined) {
-      countResumeClaims(reference, world.observer.coverage);
       let violation = checkSteps(this.workload.steps, reference, world.observer.coverage);
       violation ??= checkScenarios(this.workload.steps.instances, plan, world.observer.coverage);
       violation ??= checkLabels(reference, world.observer.coverage);

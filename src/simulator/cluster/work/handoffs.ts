@@ -12,7 +12,6 @@ export const EAGER_CASE_COUNTERS = {
   prioritized: "eager start with a priority",
   backlog: "eager start beside a backlog",
 } as const;
-export const RESUME_CLAIM_COUNTER = "task claimed by its resumption";
 /** A consumer's inbox key: see `Layout.inbox`. */
 const INBOX = /^queue\/[^/]+\/\/f\/m\//;
 
@@ -38,7 +37,7 @@ export function eagerStartsIn(changes: readonly Change[]): ReadonlyMap<string, n
   const [stored, claimed] = [new Set<string>(), new Set<string>()];
   for (const change of changes) {
     const keys = keysIn(change, "put", "m");
-    const ids = claimedAtOnce(change).filter((id) => !idsIn(change, "delete", "d").includes(id));
+    const ids = claimedAtOnce(change);
     const started = keysIn(change, "put", "f/m").length > 0 ? [] : keys.filter((key) => ids.includes(messageIdOf(key)));
     for (const key of started) {
       const prefix = key.slice(0, key.indexOf("//m/") + 2);
@@ -55,14 +54,6 @@ export function eagerStartsIn(changes: readonly Change[]): ReadonlyMap<string, n
     for (const id of idsIn(change, "put", "c")) claimed.add(id);
   }
   return counts;
-}
-
-/** Counts the tasks that left their delay and were claimed in one revision. */
-export function countResumeClaims({ changes }: ReferenceHistory, coverage: Coverage): void {
-  const ids = changes.flatMap((change) =>
-    claimedAtOnce(change).filter((id) => idsIn(change, "delete", "d").includes(id)),
-  );
-  coverage.track(RESUME_CLAIM_COUNTER, () => ids.length);
 }
 
 function claimedAtOnce(change: Change): string[] {

@@ -1,7 +1,6 @@
 /**
  * Claims a message for a consumer of this client, in the write that stores the message: a direct handoff (`handoff.ts`) whose
  * offer is in memory. The consumer learns of its claim from the response, so it needs no watch.
- * `eager-start.ts` uses this for new messages, and `return-claim.ts` for those that return to the queue.
  *
  * The claim compares the consumer's key. If a send's outcome is unknown, the consumer rewrites that key and then reads
  * the claim, so a delayed send cannot create a claim that goes unnoticed.
@@ -65,11 +64,6 @@ export class LocalClaims {
     this.layout = options.layout;
     this.#options = options;
     this.#revision = options.modifiedAt;
-  }
-
-  /** Whether a claim is in flight, or its outcome is being read. */
-  get isClaiming(): boolean {
-    return this.#receiving.size > 0;
   }
 
   /**
@@ -163,7 +157,7 @@ export class LocalClaims {
     const claimKey = layout.claim(message.partition, messageIdOf(message.key));
     const responses = await batcher.readAll([getOp(message.key, { keysOnly: true }), getOp(claimKey)]);
     const [sent, claim] = [rangeAt(responses, 0).kvs[0], rangeAt(responses, 1).kvs[0]];
-    // A later claim comes from a scan, which delivers the message itself, or from another consumer's `tryReturn`.
+    // A later claim comes from a scan, which delivers the message itself, or from another consumer.
     if (claim?.value !== consumerId || claim.createRevision !== sent?.createRevision) return null;
     return batcher.session.check() ? handedOff(batcher, layout, message, claim.createRevision, true) : null;
   }

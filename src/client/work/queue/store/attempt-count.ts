@@ -25,12 +25,10 @@ type StoredCount = Pick<KeyValue, "version" | "value" | "modRevision">;
 
 /** What a claim found at the attempts key, and what it did. */
 export interface ClaimedCount {
-  /** Null for a first claim. Any other claim leaves the key unchanged, unless `isRaised` is set. */
+  /** Null for a first claim. Any other claim leaves the key unchanged. */
   readonly prior: StoredCount | null;
   /** Whether a first claim counts the attempt. */
   readonly startsAtOnce: boolean;
-  /** Set if the claim has applied `raiseCountOp` to `prior`. */
-  readonly isRaised?: true;
 }
 
 /** The limits of one message that affect how its attempts are recorded. */
@@ -48,11 +46,6 @@ export interface AttemptRules {
 /** Returns the operation with which a first claim writes the count. The key must be absent. */
 export function firstCountOp(key: ByteString, startsAtOnce: boolean): RequestOp {
   return putOp(key, startsAtOnce ? COUNTED_BY_CLAIM : PREFETCHED);
-}
-
-/** Returns the operation with which a claim makes the start write of a message that was handed back. */
-export function raiseCountOp(prior: KeyValue): RequestOp {
-  return putOp(prior.key, `${attemptCountOf(prior) + 1}`);
 }
 
 /** Returns the operation that gives a message its attempts again, apart from `used`, and remembers that it has run. */
@@ -128,11 +121,9 @@ export class AttemptCount {
   batchLimit: number;
   readonly #key: ByteString;
   readonly #prior: StoredCount | null;
-  readonly #isRaised: boolean;
   readonly #rules: AttemptRules;
 
-  constructor(key: ByteString, { prior, startsAtOnce, isRaised }: ClaimedCount, rules: AttemptRules) {
-    this.#isRaised = isRaised === true;
+  constructor(key: ByteString, { prior, startsAtOnce }: ClaimedCount, rules: AttemptRules) {
     this.#key = key;
     this.#prior = prior;
     this.#rules = rules;
@@ -144,7 +135,6 @@ export class AttemptCount {
     this.batchLimit = prior !== null && wasHandedBack(prior) ? batchLimitOf(prior.value) : NO_BATCH_LIMIT;
     this.needsStartWrite = alwaysWritesStart || prior !== null;
     this.isCounted = startsAtOnce && !this.needsStartWrite;
-    if (this.#isRaised) [this.needsStartWrite, this.isCounted] = [false, true];
   }
 
   /** Whether the start write must not share a transaction: this is the only attempt, or the first after a crash. */
@@ -176,10 +166,7 @@ export class AttemptCount {
 
   /** Returns the writes that leave this attempt uncounted. */
   uncountOps(): readonly RequestOp[] {
-    if (!this.hasStarted) {
-      if (this.#prior === null) return [deleteOp(this.#key)];
-      return this.#isRaised ? [putOp(this.#key, this.#prior.value)] : [];
-    }
+    if (!this.hasStarted) return this.#prior === null ? [deleteOp(this.#key)] : [];
     if (this.attempt > 1 || this.batchLimit !== NO_BATCH_LIMIT)
       return [putOp(this.#key, withBatchLimit(`${this.attempt - 1}.0`, this.batchLimit))];
     const { hasStartDeadline, remembersRuns = false } = this.#rules;

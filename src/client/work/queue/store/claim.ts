@@ -12,12 +12,6 @@ import type { Session } from "../../../session/session.ts";
 import type { BatchedWrite, TxnBatcher, WriteResult } from "../../../session/txn-batcher.ts";
 import { fenced } from "../../api/errors.ts";
 
-/** What the transaction that created a claim has written and read for its holder. */
-export interface Preloaded {
-  readonly written: Pick<KeyValue, "key" | "value">;
-  readonly read: readonly KeyValue[];
-}
-
 export class Claim implements EndSignal {
   readonly key: ByteString;
   readonly fence: number;
@@ -27,8 +21,6 @@ export class Claim implements EndSignal {
   readonly description: string;
   /** Whether a transaction outside the store may depend on the key, so that only its deletion ends the attempt safely. */
   isGuarded = false;
-  /** Set if the claim was made in the write that returned its message to the queue, until the holder has used it. */
-  preloaded: Preloaded | undefined;
   readonly #batcher: TxnBatcher;
   readonly #holder: ByteString;
   readonly #unsubscribe: () => void;

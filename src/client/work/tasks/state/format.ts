@@ -99,7 +99,6 @@ export function encodeOpen(record: Omit<OpenRecord, "state">): ByteString {
     token,
     dueMs,
     waits,
-    loaded: waits && record.loaded,
     reason,
     postponed,
     errors,

@@ -33,22 +33,12 @@ export function needsMailbox({ kind }: Pick<TaskWait, "kind">): boolean {
   return kind === "receive" || kind === "call";
 }
 
-/** What the holder of a task had loaded when it suspended the task; see `../worker/resume-claim.ts`. */
-export interface LoadedSize {
-  /** The size of the task's payload and of its keys under `steps/`. */
-  readonly bytes: number;
-  /** The mailbox's totals. */
-  readonly messages: number;
-  readonly messageBytes: number;
-}
-
 export interface Suspension {
   /** Whether the task keeps its `perKey` slot, as it does for its own retries. It is not stored. */
   readonly isRetry?: boolean;
   /** When the first wait is due, or `NEVER`. */
   readonly dueMs: number;
   readonly waits: readonly TaskWait[];
-  readonly loaded?: LoadedSize | undefined;
 }
 
 /** The due time of a task that only a message or a child can resume. It fits in a key. */
@@ -168,8 +158,6 @@ export interface OpenRecord extends TaskLocation {
   readonly labels?: TaskLabels | undefined;
   /** Set when the task is suspended. It remains if the task is resumed by its due time. */
   readonly waits?: readonly TaskWait[];
-  /** Set if a resumption may claim the task. It is stored only with `waits`, and earlier releases drop it. */
-  readonly loaded?: LoadedSize | undefined;
 }
 
 /**

@@ -49,11 +49,6 @@ export class CheckLoop {
     this.#check = check;
   }
 
-  /** The number of checks that are running or queued. */
-  get size(): number {
-    return this.#pending.size;
-  }
-
   notify(name: string): void {
     if (this.#isClosed) return;
     const isPending = this.#pending.has(name);

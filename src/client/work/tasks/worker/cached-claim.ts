@@ -35,12 +35,6 @@ export async function readResumed(keys: TaskKeys, delivery: Delivery<Job>, last:
   if (!isSameHistory || settledAt === null || delivery.priorCountRevision !== settledAt || last.log.hasFailed)
     return null;
   const { id } = delivery.value;
-  const known = delivery.claim.preloaded;
-  if (known !== undefined) {
-    delivery.claim.preloaded = undefined;
-    const prefix = keys.steps(id) + PATHS.mailbox;
-    return { record: known.written, mailbox: known.read.filter(({ key }) => key.startsWith(prefix)) };
-  }
   const reads = {
     record: getOp(keys.record(id)),
     cancellation: getOp(keys.cancellation(id)),

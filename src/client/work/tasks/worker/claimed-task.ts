@@ -52,7 +52,6 @@ import { childFailureOf } from "./child-failure.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
-import { loadedSizeOf } from "./resume-claim.ts";
 import type { Resumer } from "./resumer.ts";
 import { holdsLimitSlot, retryLimitsOf } from "./retry-limits.ts";
 import type { WorkerSlot } from "./run-slots.ts";
@@ -389,14 +388,6 @@ export class ClaimedTask {
   async #loadWithSteps(): Promise<ByteString | null> {
     const { keys } = this.#typeContext;
     const { claim, messageId, value } = this.delivery;
-    const known = claim.preloaded;
-    // A resumption claims only a task that has neither a checkpoint nor a cancellation request.
-    if (known !== undefined) {
-      claim.preloaded = undefined;
-      await this.#loadSteps(known.read);
-      this.#useRecord(known.written);
-      return null;
-    }
     const [record, cancellation, checkpoint] = [
       keys.record(value.id),
       keys.cancellation(value.id),
@@ -409,9 +400,9 @@ export class ClaimedTask {
     return await this.#checkpointAt(found.get(checkpoint));
   }
 
-  async #loadSteps(firstPage?: readonly KeyValue[]): Promise<void> {
+  async #loadSteps(): Promise<void> {
     try {
-      await this.#stepLog.read("", firstPage);
+      await this.#stepLog.read("");
     } catch (error) {
       // An empty log would be archived in place of the stored one.
       this.#log = null;
@@ -560,7 +551,7 @@ export class ClaimedTask {
   async suspend({ dueMs, waits, isRetry = false }: Suspension, keepsSlot: boolean = this.keepsSlot): Promise<void> {
     const { delivery, isCleaningUp } = this;
     keepsSlot ||= isRetry && this.#parts.overrides.limitsOf(delivery.value.key).concurrency !== undefined;
-    const suspension = { dueMs: Math.min(dueMs, this.#deadlineAt), waits, loaded: this.#loadedSize(waits) };
+    const suspension = { dueMs: Math.min(dueMs, this.#deadlineAt), waits };
     const log = this.#stepLog;
     // With this many waits any notice resumes the task, even one for an outcome that the run has read ahead of the watch.
     const hasNotices = this.#resumer.hasNotices(delivery.value.id) || waits.length === MAX_LISTED_WAITS;
@@ -574,15 +565,6 @@ export class ClaimedTask {
       isCleaningUp,
     } as const;
     await delivery.settleWith(this.#changeOf(event, task));
-  }
-
-  /** Returns undefined if a resumption must not claim the task: its start needs more than a count, or more reads. */
-  #loadedSize(waits: Suspension["waits"]): Suspension["loaded"] {
-    const { value, stored } = this.delivery;
-    const { envelope, payload } = stored.stored;
-    const isPlain = value.key === undefined && this.#attempts > 1 && envelope.c === undefined;
-    const awaitsMessage = waits.some(({ kind }) => kind === "receive");
-    return isPlain && awaitsMessage ? loadedSizeOf(this.#stepLog.data, payload) : undefined;
   }
 
   /** Writes the final record in the transaction that deletes the message. See `finishTask`. */

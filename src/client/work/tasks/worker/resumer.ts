@@ -7,8 +7,6 @@
  *                   waiting ───▶ delete the notice, because its next holder reads the mailbox
  *                   finished ──▶ delete what has arrived, report the messages, and keep a failed task's outcomes
  *
- * A notice with a hint goes to the owner of the task's partition first, which may also claim the task (`resume-claim.ts`).
- *
  * It also completes a cancellation whose client or holder has stopped, and deletes the steps of a retry that was abandoned.
  * It completes or gives up an abandoned rewind.
  */
@@ -17,12 +15,9 @@ import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { comparison, deletePrefixOp, isAbsent, rangeRequest } from "../../../kv/requests.ts";
-import { TASK_STAGGER_MS } from "../../queue/fleet/delays.ts";
 import type { FleetView } from "../../queue/fleet/fleet-view.ts";
-import type { LocalClaims } from "../../queue/handoff/local-claims.ts";
 import { commitShared } from "../../storage/shared-commits.ts";
 import { keysOf } from "../../workflows/history/child-outcome.ts";
-import { decodeHint, type NoticeHint } from "../../workflows/history/notice-hint.ts";
 import { discardOps, lateMessagesOp } from "../../workflows/history/step-archive.ts";
 import { completeRewind, REWIND_GRACE_MS } from "../../workflows/repair/rewind-journal.ts";
 import { arrivalTime, awaitedNotices, type StoredNotice, wakingNotice } from "../../workflows/store/current-waits.ts";
@@ -31,13 +26,12 @@ import { readLateMessages, warnUnreceived } from "../../workflows/store/unreceiv
 import { completeCancellations } from "../changes/cancel.ts";
 import type { Change } from "../state/events.ts";
 import type { Signal } from "../state/keys.ts";
-import { MAX_LISTED_WAITS, type OpenRecord, type TaskLocation } from "../state/record.ts";
+import { MAX_LISTED_WAITS, type OpenRecord } from "../state/record.ts";
 import { absentTask, type StoredTask } from "../state/stage.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { Section, Service } from "../store/service.ts";
 import { changeOf, commit, readTasks } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { type HintedTask, readHinted, tryResumeClaim } from "./resume-claim.ts";
 
 /** How long these are left to the client that has begun them. */
 const CANCELLATION_GRACE_MS = 2_000;
@@ -47,7 +41,6 @@ const RECHECK_MS = 30_000;
 
 interface Notice extends StoredNotice {
   readonly modRevision: number;
-  readonly hint: NoticeHint | undefined;
   /** How long it was last left to another client. */
   graceMs: number;
   /** Null once this worker may act on it. */
@@ -58,20 +51,18 @@ export class Resumer implements Service {
   readonly section: Section = "notices";
   readonly #typeContext: TaskTypeContext;
   readonly #fleet: FleetView;
-  readonly #consumer: () => LocalClaims | undefined;
   readonly #loop: CheckLoop;
   /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
   readonly #notices = new Map<string, Map<ByteString, Notice>>();
   readonly #laterChecks = new Map<string, Scheduled>();
 
-  constructor(typeContext: TaskTypeContext, fleet: FleetView, consumer: () => LocalClaims | undefined) {
-    this.#consumer = consumer;
+  constructor(typeContext: TaskTypeContext, fleet: FleetView) {
     this.#typeContext = typeContext;
     this.#fleet = fleet;
     this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
   }
 
-  onEvent(signal: Signal, { key, value, createRevision, modRevision }: KeyValue, exists: boolean): void {
+  onEvent(signal: Signal, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
     if (signal.type !== "notice" && signal.type !== "cancellation") return;
     const { id } = signal;
     if (!exists) return this.#forget(id, key);
@@ -84,27 +75,18 @@ export class Resumer implements Service {
     if (pending !== null && writerGraceMs === null) return;
     pending?.cancel();
     const graceMs = writerGraceMs ?? (key === keys.cancellation(id) ? CANCELLATION_GRACE_MS : 0);
-    const notice: Notice = { key, createRevision, modRevision, hint: decodeHint(value), graceMs, timer: null };
+    const notice: Notice = { key, createRevision, modRevision, graceMs, timer: null };
     this.#notices.set(id, notices.set(key, notice));
     this.#schedule(id, notice);
   }
 
   #schedule(id: string, notice: Notice): void {
-    const delayMs = notice.graceMs + this.#rankDelayMs(id, notice);
+    const delayMs = notice.graceMs + this.#fleet.delayFor("resume", id);
     if (delayMs === 0) return this.#loop.notify(id);
     notice.timer = this.#typeContext.store.clock.after(delayMs, () => {
       notice.timer = null;
       this.#loop.notify(id);
     });
-  }
-
-  #rankDelayMs(id: string, { hint }: Notice): number {
-    if (hint === undefined) return this.#fleet.delayFor("resume", id);
-    return this.#owns(hint.location) ? 0 : TASK_STAGGER_MS + this.#fleet.delayFor("resume", id);
-  }
-
-  #owns({ partition }: TaskLocation): boolean {
-    return this.#fleet.ownerOf(partition) === this.#fleet.consumerId;
   }
 
   #noticesOf(id: string): Notice[] {
@@ -139,9 +121,7 @@ export class Resumer implements Service {
     if (!this.hasNotices(id)) return false;
     const rewind = this.#dueNotice(id, keys.rewinding(id));
     if (rewind !== undefined) await completeRewind(typeContext, id, rewind, ctx);
-    const hint = this.#noticesOf(id).findLast((notice) => notice.hint !== undefined)?.hint;
-    const hinted = hint && (await readHinted(typeContext, id, hint.location, ctx));
-    const [task] = hinted === undefined ? await readTasks(typeContext, [id], true, ctx) : [hinted.task];
+    const [task] = await readTasks(typeContext, [id], true, ctx);
     let change: Change;
     const only = (...success: RequestOp[]): Change => ({
       compare: (task ?? absentTask(typeContext, id)).unchanged,
@@ -163,19 +143,14 @@ export class Resumer implements Service {
       return false;
     } else {
       const dismissal = this.#dismissal(task, task.record);
-      if (dismissal === null) return await this.#resume(task, task.record, hinted, ctx);
+      if (dismissal === null) return await this.#resume(task, task.record, ctx);
       change = only(dismissal);
     }
     return !(await commit(typeContext, [change], ctx));
   }
 
   /** Returns true if the task has changed, and must be checked again. */
-  async #resume(
-    task: StoredTask,
-    record: OpenRecord,
-    hinted: HintedTask | undefined,
-    ctx: OperationContext,
-  ): Promise<boolean> {
+  async #resume(task: StoredTask, record: OpenRecord, ctx: OperationContext): Promise<boolean> {
     const typeContext = this.#typeContext;
     const notice = wakingNotice(typeContext.keys, task.id, record.waits ?? [], this.#noticesOf(task.id));
     // The watch has reported the deletion of the notices during the read.
@@ -188,30 +163,12 @@ export class Resumer implements Service {
         return true;
       }
     }
-    // A later message replaces the time of the first.
-    const sentAt = hinted && notice.createRevision === notice.modRevision ? notice.hint?.sentAt : undefined;
-    const arrivedAt = sentAt ?? (await arrivalTime(typeContext, task.id, notice, ctx));
+    const arrivedAt = await arrivalTime(typeContext, task.id, notice, ctx);
     const change = changeOf(typeContext, task, { type: "resume", arrivedAt });
     if (change === null) return false;
-    // Several tasks go through the queue, which orders them by priority. Their resumptions also share a commit there.
-    const consumer = this.#loop.size === 1 && this.#owns(record) ? this.#consumer() : undefined;
-    const claiming = hinted && consumer && tryResumeClaim(typeContext, consumer, hinted, change);
-    if (claiming) {
-      const { succeeded, revision } = await ctx.race(claiming);
-      if (succeeded) this.#forgetNotices(task.id, revision);
-      return !succeeded;
-    }
     const { compare, success, wakeKeys } = change;
     const write = { request: { compare, success, failure: [] }, wakeKeys };
     return !(await ctx.race(commitShared(typeContext.store, write, ctx)));
-  }
-
-  /** A resumption has deleted the notices. The run may start before the watch reports that, and would read its mailbox again. */
-  #forgetNotices(id: string, deletedAt: number): void {
-    const prefix = this.#typeContext.keys.notices(id);
-    for (const { key, modRevision } of this.#noticesOf(id)) {
-      if (key.startsWith(prefix) && modRevision < deletedAt) this.#forget(id, key);
-    }
   }
 
   #forget(id: string, key: ByteString): void {

@@ -28,11 +28,10 @@ import { checkPlaintext } from "../../queue/store/format-version.ts";
 import { commitAlone, commitShared } from "../../storage/shared-commits.ts";
 import { taskFinished, taskUnknown } from "../../tasks/state/errors.ts";
 import { decodeRecord, isOpenAt } from "../../tasks/state/format.ts";
-import { encodeJson, type OpenRecord } from "../../tasks/state/record.ts";
+import { encodeJson } from "../../tasks/state/record.ts";
 import { SUBMIT, type SubmitOptions } from "../../tasks/store/options.ts";
 import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import { rejectUnique } from "../../tasks/store/unique-options.ts";
-import { encodeHint } from "../history/notice-hint.ts";
 import {
   encodeItem,
   MAX_MAILBOX_BYTES,
@@ -303,7 +302,7 @@ async function trySend(
     comparison(totalsKey, { modRevision: totalsKv?.modRevision ?? 0 }),
   ];
   const success = [
-    ...messageOps(typeContext, message, totals, record),
+    ...messageOps(typeContext, message, totals),
     ...(found.has(failingKey) ? [deleteOp(failingKey)] : []),
   ];
   if (receipt !== undefined) {
@@ -316,13 +315,11 @@ async function trySend(
 
 /**
  * @param totals include this message
- * @param record absent if the same transaction submits the task
  */
 function messageOps(
   { store, keys }: TaskTypeContext,
   { taskId, name, id, value }: Outgoing,
   totals: Totals,
-  record?: OpenRecord,
 ): RequestOp[] {
   const [root, number] = [keys.steps(taskId), totals.messages - 1];
   const sentAt = store.clock.wallClock();
@@ -330,7 +327,7 @@ function messageOps(
     putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt, value })),
     putOp(root + PATHS.messageId(id), String(number)),
     putOp(root + PATHS.totals, encodeJson(totals)),
-    putOp(keys.messageNotice(taskId, name), record === undefined ? "" : encodeHint(record, sentAt)),
+    putOp(keys.messageNotice(taskId, name), ""),
   ];
 }
 
