@@ -78,7 +78,6 @@ export type {
   MariadbResult,
 } from "./client/transactions/databases/mariadb/driver.ts";
 export {
-  type MariadbDatabaseOptions,
   type MariadbOptions,
   type MariadbParticipant,
   mariadb,

@@ -9,7 +9,6 @@ import type { TlsOptions } from "../client/connection/grpc/options.ts";
 import type { UserCredentials } from "../client/connection/remote/options.ts";
 import type { QuorateError } from "../errors.ts";
 import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
-import { DEFAULTS_STEP, retiredRemedy } from "../shared/arguments/retired.ts";
 import { BACKENDS, type BackendEntry, FEATURES } from "./backends/table.ts";
 import { type Endpoint, parseEndpoints } from "./client/endpoints.ts";
 import { usageError } from "./failure.ts";
@@ -27,8 +26,6 @@ interface ClientOption {
   readonly variable: string;
   /** The default value. Undefined if the option has no default. */
   readonly fallback?: string;
-  /** Accepted without effect, and left out of the help and the completion. */
-  readonly isRetired?: true;
 }
 
 const clientOptions = [
@@ -65,13 +62,6 @@ const clientOptions = [
     description: "timeout for each request",
     variable: "QUORATE_COMMAND_TIMEOUT",
     fallback: "5s",
-  },
-  {
-    key: "defaults",
-    flags: "--defaults <version>",
-    description: "has no effect",
-    variable: "QUORATE_DEFAULTS",
-    isRetired: true,
   },
   {
     key: "cacert",
@@ -116,7 +106,6 @@ type ClientOptionKey =
   | "writeOut"
   | "dialTimeout"
   | "commandTimeout"
-  | "defaults"
   | "cacert"
   | "cert"
   | "key"
@@ -141,10 +130,10 @@ export const clientVariables: readonly string[] = [...clientOptions, ...clientSw
  * help, so that they are also accepted before the subcommand.
  */
 export function addClientOptions(command: Command, hidden = false): Command {
-  const add = ({ flags, description, variable, fallback, isRetired }: ClientOption, isSwitch: boolean): void => {
+  const add = ({ flags, description, variable, fallback }: ClientOption, isSwitch: boolean): void => {
     const defaultText = fallback === undefined ? "" : `default: ${fallback}, `;
     const option = new Option(flags, `${description} (${defaultText}env: ${variable}${isSwitch ? "=true" : ""})`);
-    command.addOption(hidden || isRetired ? option.hideHelp() : option.helpGroup("Client options:"));
+    command.addOption(hidden ? option.hideHelp() : option.helpGroup("Client options:"));
   };
   for (const option of clientOptions) add(option, false);
   for (const option of clientSwitches) add(option, true);
@@ -188,13 +177,6 @@ export function dataDirOf(command: Command): string | null {
   if (typeof value !== "string") return command.parent === null ? null : dataDirOf(command.parent);
   if (value.trim() === "") throw usageError("--data-dir is empty: specify a directory, or omit the flag");
   return value;
-}
-
-/** @throws QuorateError USAGE unless the retired `--defaults` is absent or 0.8 */
-export function checkDefaultsFlag(command: Command, terminal: Terminal): void {
-  const given = givenValue(command, terminal, "defaults");
-  if (given === null || given.text === "0.8") return;
-  throw usageError(`${given.source} is ${JSON.stringify(given.text)}: ${retiredRemedy("0.8", DEFAULTS_STEP)}`);
 }
 
 export interface NamedBackend extends BackendEntry {
@@ -274,7 +256,6 @@ export interface Connection {
  * @throws QuorateError USAGE naming the invalid setting
  */
 export function connectionOf(command: Command, terminal: Terminal): Connection {
-  checkDefaultsFlag(command, terminal);
   const dataDir = dataDirOf(command);
   if (dataDir !== null) {
     for (const key of ["endpoints", "schema", "cacert", "cert", "key"] as const) {

@@ -3,10 +3,9 @@ import { backendOfUrl } from "../client/connection/backend-schemes.ts";
 import { CONNECT_STORE } from "../client/connection/connect-store.ts";
 import { parseEndpoints } from "../client/connection/grpc/endpoint.ts";
 import { type EncryptionKey, encrypted } from "../encryption/index.ts";
-import type { ConnectStoreOptions, Quorate, QuorateOptions } from "../index.ts";
+import type { ConnectStoreOptions, Quorate } from "../index.ts";
 import { checkOptions, invalidArgument, nested, rule, type Spec, STRICT } from "../shared/arguments/check.ts";
 
-import { retired, retiredDefaults } from "../shared/arguments/retired.ts";
 import * as is from "../shared/arguments/rules.ts";
 import type { AccessToken } from "./access-token.ts";
 import { Api } from "./api.ts";
@@ -24,15 +23,13 @@ export interface DashboardOptions {
   /** A Quorate or etcd cluster. If it has authentication enabled, visitors log in as its users. */
   readonly endpoints?: string | readonly string[];
   /** Connection settings for `endpoints`, such as `tls`. With `user`, every visitor acts as that user. */
-  readonly connection?: Omit<ConnectStoreOptions, "signal"> & Pick<QuorateOptions, "defaults">;
+  readonly connection?: Omit<ConnectStoreOptions, "signal">;
   /** Rejects all write operations; default false. */
   readonly readOnly?: boolean;
   /** The dashboard's DNS names, as `name` or `name:port`. `localhost` and IP addresses are always allowed. */
   readonly allowedHosts?: readonly string[];
   /** The prefix to remove from `request.url`. Not needed with Express or Fastify. */
   readonly basePath?: string;
-  /** @hidden @deprecated Has no effect. */
-  readonly trailingSlash?: false | undefined;
   /** Keys as for `encrypted()`. Every visitor who may read an encrypted value then sees its content. The first key encrypts. */
   readonly encryptionKeys?: readonly EncryptionKey[] | undefined;
 }
@@ -51,16 +48,12 @@ export interface Dashboard extends AsyncDisposable {
 const DASHBOARD: Spec<DashboardOptions> = {
   client: is.objectWith("a client from await start() or await connect()", "store", "kv", "tasks"),
   endpoints: is.objectOr(is.arrayOf(is.nonEmptyText, 1), is.nonEmptyText),
-  connection: nested<NonNullable<DashboardOptions["connection"]>>({
-    ...CONNECT_STORE,
-    defaults: retiredDefaults,
-  }),
+  connection: nested<NonNullable<DashboardOptions["connection"]>>(CONNECT_STORE),
   readOnly: is.exactBoolean,
   allowedHosts: is.arrayOf(
     rule('a host such as "ops.example.com"', (host) => typeof host === "string" && parseHost(host) !== null),
   ),
   basePath: is.matching(/^\/[^?#\s]*$/, 'a path such as "/admin/quorate"'),
-  trailingSlash: retired(false, "redirect in your own server if you want a single address"),
   // `encrypted()` checks the keys without quoting them.
   encryptionKeys: is.anything,
   [STRICT]: true,

@@ -4,7 +4,6 @@ import { isAbsolute } from "node:path";
 import { pathToFileURL } from "node:url";
 import { GrpcStatus, QuorateError } from "../errors.ts";
 import { badValue, checkOptions, type Spec, STRICT } from "../shared/arguments/check.ts";
-import { retired } from "../shared/arguments/retired.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { evalProblem } from "../shared/node/eval-command.ts";
 import { MIB } from "./protocol.ts";
@@ -27,11 +26,9 @@ export interface IsolatedOptions {
   readonly loadTimeoutMs?: number;
   /** The runtime's flags for a child. Default: those of this process that affect loading, warnings and certificates. */
   readonly execArgv?: readonly string[];
-  /** @hidden @deprecated Has no effect. */
-  readonly onUncaught?: "fail";
 }
 
-export interface Settings extends Required<Omit<IsolatedOptions, "maxHeapMb" | "onUncaught">> {
+export interface Settings extends Required<Omit<IsolatedOptions, "maxHeapMb">> {
   readonly url: string;
   readonly maxHeapMb: number | undefined;
 }
@@ -48,7 +45,6 @@ const OPTIONS: Spec<IsolatedOptions> = {
   killAfterMs: is.number(0, MAX_TIMER_MS),
   loadTimeoutMs: is.number(1, MAX_TIMER_MS),
   execArgv: is.arrayOf(is.nonEmptyText),
-  onUncaught: retired("fail", "await or catch everything that the handler starts"),
   [STRICT]: true,
 };
 

@@ -10,7 +10,6 @@ import type {
   TaskOptions,
 } from "../index.ts";
 import { checkOptions, invalidArgument, required, rule, type Spec, STRICT } from "../shared/arguments/check.ts";
-import { retiredDefaults } from "../shared/arguments/retired.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { moduleLogger, type NestLogger, toClientLogger } from "./logger.ts";
 
@@ -22,8 +21,6 @@ export interface QuorateModuleOptions {
   readonly start?: StartOptions;
   /** An existing client. The module leaves it open on shutdown. */
   readonly client?: Quorate;
-  /** @hidden @deprecated Has no effect. */
-  readonly defaults?: "0.8";
   /** If false, the application only produces: it runs no handlers and stores no schedules. Default: true. */
   readonly workers?: boolean;
   /** Whether the application fires the cluster's schedules. Default: only if it runs a `Scheduled` method. */
@@ -69,7 +66,6 @@ const MODULE: Spec<QuorateModuleOptions> = {
   connect: optionsObject,
   start: optionsObject,
   client: is.objectWith("a client from await start() or await connect()", "store", "kv", "tasks"),
-  defaults: retiredDefaults,
   workers: is.boolean,
   scheduler: is.boolean,
   totalConcurrency: is.integer(1),

@@ -57,24 +57,6 @@ test("the index links to every page, and every primitive appears in the manual",
   assert.deepEqual(missing, [], "these recipes do not appear in the manual");
 });
 
-test("the manual and the examples name no retired option", () => {
-  const retired = new RegExp(
-    [
-      /`defaults`|\bdefaults: *["']|--defaults\b|\bQUORATE_DEFAULTS\b/.source,
-      /\b(stepErrors|onAmbiguity|onChangedPath|singleAttemptShutdown|refundTypeRate)\b/.source,
-      /\b(allDescendantsUnlessDone|padXids)\b/.source,
-    ].join("|"),
-  );
-  const files = [...manual, ...globSync("examples/**/*.ts", { cwd: root })];
-  assert.ok(files.length > 100, `only ${files.length} files were found`);
-  const mentions = files.flatMap((file) =>
-    read(file)
-      .split("\n")
-      .flatMap((line, at) => (retired.test(line) ? [`${file}:${at + 1}`] : [])),
-  );
-  assert.deepEqual(mentions, [], `only the changelog may name these options:\n${mentions.join("\n")}`);
-});
-
 test("the README's throughput ratios are those of the performance page", () => {
   const rows = rowsOf(read("docs/reference/performance.md"));
   const figure = (label: string, column: number): number => {

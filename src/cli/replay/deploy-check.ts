@@ -13,7 +13,6 @@ import type { Workflow } from "../../client/work/workflows/replay/replayed-task.
 import { clientClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { asUsageError, createCommandContext, withQuorate } from "../client-options.ts";
-import { checkDefaultsFlag } from "../client-settings.ts";
 import { ExitCode, oneLine, usageError } from "../failure.ts";
 import { ProgressLine } from "../format/progress-line.ts";
 import { type Terminal, warn } from "../terminal.ts";
@@ -59,7 +58,6 @@ export class DeployCheck {
   /** Returns the exit code. */
   async run(command: Command, paths: readonly string[]): Promise<number> {
     const context = createCommandContext(this.#terminal, command);
-    checkDefaultsFlag(command, this.#terminal);
     using guard = new ProcessGuard(this.#terminal);
     try {
       if (paths.length > 0) await this.#check(guard, null, (workflows) => this.#inFiles(workflows, paths));

@@ -20,7 +20,6 @@
 
 import type { Logger } from "../../environment.ts";
 import { checkOptions, ignoringFalsy, nested, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
-import { retiredDefaults } from "../../shared/arguments/retired.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions, Store, StoreState } from "../connection/store.ts";
@@ -77,8 +76,6 @@ import { type TopicServices, topicServices } from "../work/topics/topic-state.ts
 
 /** Options shared by all features of a `Quorate` client. */
 export interface QuorateOptions {
-  /** @hidden @deprecated Has no effect. */
-  readonly defaults?: "0.8";
   /** TTL of the client's shared session, in ms. Default 10 s. */
   readonly sessionTtlMs?: number;
   /**
@@ -99,7 +96,6 @@ export interface QuorateOptions {
 }
 
 export const QUORATE: Spec<QuorateOptions> = {
-  defaults: retiredDefaults,
   sessionTtlMs: is.positiveDuration,
   defaultTimeoutMs: is.positiveLimit,
   outageTimeoutMs: is.positiveLimit,

@@ -31,8 +31,6 @@ export interface Rule {
   readonly keepsNull?: true;
   /** The option is an object or a function, so a falsy value, as from `condition && value`, is treated as omitted. */
   readonly ignoresFalsy?: true;
-  /** The option has only one value left, so no message lists it. See `retired`. */
-  readonly isRetired?: true;
 }
 
 /**
@@ -193,9 +191,7 @@ function fieldsOf(spec: AnySpec): readonly Field[] {
 
 /** Lists the option names for an error message. */
 function listOptions(spec: AnySpec): string {
-  return Object.keys(spec)
-    .filter((key) => !spec[key]?.isRetired)
-    .join(", ");
+  return Object.keys(spec).join(", ");
 }
 
 function isOptionsObject(value: unknown): value is Readonly<Record<string, unknown>> {

@@ -3,15 +3,12 @@ import type { Logger } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { engines } from "../../server/consensus/engines.ts";
 import { checkOptions, type Rule, type Spec } from "../../shared/arguments/check.ts";
-import { retiredDefaults } from "../../shared/arguments/retired.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { nullLogger } from "../../shared/node/logger.ts";
 import type { ClockMode } from "./test-time.ts";
 
 /** Options for `testCluster`. */
 export interface TestClusterOptions {
-  /** @hidden @deprecated Has no effect. */
-  readonly defaults?: "0.8";
   /** Number of members, from 1 to 9. Default: 3. */
   readonly members?: number;
   /** With `free` (default), virtual time follows real time. With `manual`, advance it with `advance` and `play`. */
@@ -28,7 +25,7 @@ export interface TestClusterOptions {
   readonly logger?: Logger;
 }
 
-export type ClusterSettings = Required<Omit<TestClusterOptions, "defaults" | "startDate">> & {
+export type ClusterSettings = Required<Omit<TestClusterOptions, "startDate">> & {
   readonly startDate: Date | undefined;
 };
 
@@ -42,7 +39,6 @@ const validStart: Rule = (value, call, name) => {
 };
 
 const TEST_CLUSTER: Spec<TestClusterOptions> = {
-  defaults: retiredDefaults,
   members: is.integer(1, MAX_MEMBERS),
   clock: is.oneOf("free", "manual"),
   startDate: validStart,

@@ -37,8 +37,6 @@ import { VirtualDate } from "./virtual-date.ts";
 
 /** Options for `cluster.connect()`: the session TTL and the client's limits. */
 export interface TestConnectOptions extends Partial<RemoteLimits> {
-  /** @hidden @deprecated Has no effect. */
-  readonly defaults?: "0.8";
   /** As in `connect()`. */
   readonly outageTimeoutMs?: number;
   /** TTL of the client's shared session in milliseconds. Default: 10,000. */
@@ -54,7 +52,6 @@ const validParty = rule(
 
 const CONNECT: Spec<TestConnectOptions> = {
   ...LIMITS,
-  defaults: QUORATE.defaults,
   outageTimeoutMs: QUORATE.outageTimeoutMs,
   sessionTtlMs: QUORATE.sessionTtlMs,
   logger: QUORATE.logger,
@@ -194,7 +191,6 @@ export class TestCluster implements AsyncDisposable {
       sessionTtlMs = DEFAULT_SESSION_MS,
       outageTimeoutMs = DEFAULT_OUTAGE_TIMEOUT_MS,
       logger: clientLogger,
-      defaults: _,
       ...limits
     } = checkOptions("cluster.connect", options, CONNECT);
     if (this.#isClosed) throw closedError();

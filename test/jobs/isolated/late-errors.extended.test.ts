@@ -54,11 +54,3 @@ for (const first of ["tidy", "opensPool"]) {
     });
   }
 }
-
-test("onUncaught accepts only the remaining behaviour", () => {
-  isolated(MODULE, { onUncaught: "fail" });
-  assert.throws(() => isolated(MODULE, { onUncaught: "auto" }), {
-    code: "INVALID_ARGUMENT",
-    message: /await or catch/,
-  });
-});

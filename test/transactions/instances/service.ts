@@ -130,8 +130,6 @@ export class Service {
     const { participant, disconnect } = this.resource.connect(client, handlers);
     const handler = handlers.participantHandler(participant, {
       secret: SECRET,
-      // Earlier releases need the option.
-      ...("serviceOperations" in handlers && { atomicCalls: true }),
       work: async (handle, { path, body }) => {
         if (path === "refuse") throw new Error("refused by the service");
         if (dice.fault("failedCall", 2)) {

@@ -182,14 +182,6 @@ test("a participant without savepoints is named as the reason for the abort", as
   await assert.rejects(running, { message: /not enough money.*has no savepoints; give its branches a savepoint\(\)/ });
 });
 
-test("calls cannot be made non-atomic", (t) => {
-  const participant = kvParticipant("s", setUp(t, { atomicCalls: true }).store.kv);
-  assert.throws(() => participantHandler(participant, { secret, work() {}, atomicCalls: false }), {
-    code: "INVALID_ARGUMENT",
-    message: /return a refusal/,
-  });
-});
-
 /** Moves the service's monotonic clock forward by two minutes while it handles one operation. */
 function delay(t, { link, handler }, operation, { afterFirstCopy = false } = {}) {
   link.send = async (request) => {

@@ -23,7 +23,7 @@ const BUGS: [string, object, unknown][] = [
   [
     "refusals: a catch handled one",
     { script: [caught(step({ fails: 1 }))] },
-    onError(() => new Error('planted (onAmbiguity is "refuse")')),
+    onError(() => new Error("planted (the handler cannot catch this error)")),
   ],
   [
     "errors: a catch took the wrong branch (listed)",

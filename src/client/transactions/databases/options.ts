@@ -8,30 +8,29 @@ import {
   type Spec,
 } from "../../../shared/arguments/check.ts";
 import { isPlainObject } from "../../../shared/arguments/describe.ts";
-import { stem } from "../../../shared/arguments/near-miss.ts";
+import { intendedOption, isWithinEdits, stem } from "../../../shared/arguments/near-miss.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 
 /** Validates a whole number. Both drivers also accept numeric strings, such as values from environment variables. */
 export const wholeNumber: Rule = rule("a whole number", (value) => /^\d*$/.test(String(value)));
 
-/** Describes the options that a driver's pool accepts. */
+/** The pool options whose misspellings are refused: those that Quorate documents, and those for TLS. */
 export interface PoolOptionNames<Options> {
   readonly spec: Spec<Options>;
-  /** Further options that the driver accepts and validates itself, separated by white space. */
-  readonly passThrough: string;
   /** Maps option names of other drivers to the equivalent option of this driver. */
   readonly synonyms: Readonly<Record<string, keyof Options & string>>;
 }
 
 /**
- * Validates pool options, because a driver ignores a misspelled option and then connects to its default server.
+ * Validates pool options, because a driver ignores a misspelled option, and then connects to its default server or without
+ * TLS. Options that resemble none of `spec` are left to the driver, whose later versions add some.
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function checkPoolOptions<Options extends object>(
   call: string,
   options: Options,
-  { spec, passThrough, synonyms }: PoolOptionNames<Options>,
+  { spec, synonyms }: PoolOptionNames<Options>,
 ): void {
   if (typeof options !== "object" || options === null || "query" in options) {
     throw invalidArgument(
@@ -40,11 +39,29 @@ export function checkPoolOptions<Options extends object>(
   }
   const isolationAdvice = `pass it as the third argument: ${call}(name, source, { isolation })`;
   const advice: Record<string, string> = { isolation: isolationAdvice, isolationlevel: isolationAdvice };
-  for (const [wrong, right] of Object.entries(synonyms)) {
-    if (options[right] === undefined) advice[stem(wrong)] = `use ${right}`;
+  for (const [wrong, right] of Object.entries(synonyms)) advice[stem(wrong)] = `use ${right}`;
+  const names = Object.keys(spec);
+  const others: Record<string, Rule> = {};
+  for (const key in options) {
+    if (names.includes(key)) continue;
+    if (isMeantForTls(key) && intendedOption(key, names) === undefined) advice[stem(key)] = TLS_ADVICE;
+    // `password2` is not a misspelling: it is the second factor of a login.
+    const isMisspelled = intendedOption(key, names) !== undefined && !/^password\d$/.test(key);
+    if (!isMisspelled && !Object.hasOwn(advice, stem(key))) others[key] = is.anything;
   }
-  const others = Object.fromEntries(passThrough.split(/\s+/).map((name) => [name, is.anything]));
   checkOptions(call, options, { ...spec, ...others, [MISPLACED]: advice });
+}
+
+const TLS_ADVICE = "use ssl, which takes the options of node:tls, as in ssl: { ca, rejectUnauthorized }";
+
+/** Whether `key` is another name for `ssl`, or belongs inside it. */
+function isMeantForTls(key: string): boolean {
+  const name = stem(key);
+  return (
+    /^(use|require|enable|force)?(ssl|tls)|^(ca|cert|key|pfx|secure|encrypt|rejectunauthorized)$/.test(name) ||
+    isWithinEdits(name, "ssl", 1) ||
+    isWithinEdits(name, "tls", 1)
+  );
 }
 
 /**

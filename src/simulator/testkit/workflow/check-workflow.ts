@@ -3,7 +3,6 @@
 import { isDeepStrictEqual } from "node:util";
 import type { TaskMessages } from "../../../client/work/tasks/state/message-types.ts";
 import { checkOptions, type Spec, STRICT } from "../../../shared/arguments/check.ts";
-import { retiredDefaults } from "../../../shared/arguments/retired.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { testCluster } from "../test-cluster.ts";
 import { VirtualDate } from "../virtual-date.ts";
@@ -18,7 +17,6 @@ import { type Ending, type Run, WorkflowRun } from "./workflow-run.ts";
 
 const CHECK: Spec<WorkflowCheckOptions<unknown, unknown>> = {
   input: is.anything,
-  defaults: retiredDefaults,
   drive: is.callback,
   beforeRun: is.callback,
   maxSteps: is.integer(1, 10_000),

@@ -10,7 +10,6 @@ import { ReadOnlyStore } from "../../../client/work/workflows/replay/read-only-s
 import { DEFAULT_REPLAY_TIMEOUT_MS, replayHistory } from "../../../client/work/workflows/replay/replay-history.ts";
 import type { ReplayReport } from "../../../client/work/workflows/replay/report.ts";
 import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
-import { retiredDefaults } from "../../../shared/arguments/retired.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { clientClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
@@ -22,13 +21,10 @@ export interface WorkflowReplayOptions {
    * that has no result, the limit is a tenth of this. Default: 10,000.
    */
   readonly timeoutMs?: number;
-  /** @hidden @deprecated Has no effect. */
-  readonly defaults?: "0.8";
 }
 
 const REPLAY: Spec<WorkflowReplayOptions> = {
   timeoutMs: is.positiveDuration,
-  defaults: retiredDefaults,
   [STRICT]: true,
 };
 

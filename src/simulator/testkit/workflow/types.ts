@@ -15,8 +15,6 @@ export type DefineWorkflow<In, Out, Messages extends TaskMessages = TaskMessages
 /** Options of `checkWorkflow`. */
 export interface WorkflowCheckOptions<In, Out, Messages extends TaskMessages = TaskMessages> {
   readonly input: In;
-  /** @hidden @deprecated Has no effect. */
-  readonly defaults?: "0.8";
   /** Acts as the workflow's client in each run, for example by sending messages. `sleep` waits in virtual time. */
   readonly drive?: (handle: TaskHandle<Out, In, Messages>, sleep: (ms: number) => Promise<void>) => unknown;
   /** Called before each run. Reset your fake services here. */

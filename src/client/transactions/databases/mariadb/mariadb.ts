@@ -11,8 +11,7 @@
  * This file must not depend on the other participants or on the coordinator.
  */
 
-import { checkOptions, type Spec } from "../../../../shared/arguments/check.ts";
-import { retired } from "../../../../shared/arguments/retired.ts";
+import { checkOptions } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
@@ -57,12 +56,6 @@ export interface MariadbOptions {
   readonly connectionLimit?: number;
 }
 
-/** The third argument of `mariadb()` and `mysql()`. */
-export interface MariadbDatabaseOptions extends DatabaseOptions {
-  /** @hidden @deprecated Has no effect. */
-  readonly padXids?: true | undefined;
-}
-
 /** A MariaDB or MySQL participant in distributed transactions. */
 export interface MariadbParticipant extends Participant<MariadbHandle>, AsyncDisposable {
   /** Releases connections, and closes the pool if the participant created it. In-doubt branches stay prepared. */
@@ -85,11 +78,6 @@ const POOL_OPTIONS: PoolOptionNames<MariadbOptions> = {
     ssl: is.anything,
     connectionLimit: wholeNumber,
   },
-  passThrough: `authPlugins authSwitchHandler bigNumberStrings charset charsetNumber compress connectAttributes connectTimeout
-    dateStrings debug decimalNumbers disableEval enableCleartextPlugin enableKeepAlive flags gracefulEnd idleTimeout
-    infileStreamFactory insecureAuth jsonStrings keepAliveInitialDelay localAddress maxIdle maxPreparedStatements
-    multipleStatements namedPlaceholders nestTables password1 password2 password3 passwordSha1 Promise queryFormat queueLimit
-    resetOnRelease rowsAsArray stream stringifyObjects supportBigNumbers timezone trace typeCast waitForConnections`,
   synonyms: {
     url: "uri",
     connectionString: "uri",
@@ -98,11 +86,6 @@ const POOL_OPTIONS: PoolOptionNames<MariadbOptions> = {
     db: "database",
     max: "connectionLimit",
   },
-};
-
-const MARIADB_OPTIONS: Spec<MariadbDatabaseOptions> = {
-  ...DATABASE_OPTIONS,
-  padXids: retired(true, "stop any process of Quorate 0.3 or earlier, which cannot see padded XIDs"),
 };
 
 /** Interval between checks of whether a branch or its session has ended, in ms. */
@@ -158,7 +141,7 @@ const KILL_TIMEOUT_MS = 2_000;
 export function mariadb(
   name: string,
   source: MariadbPool | MariadbCallbackPool | MariadbOptions | string,
-  options?: MariadbDatabaseOptions,
+  options?: DatabaseOptions,
 ): MariadbParticipant {
   checkParticipantName(name, MAX_NAME_LENGTH);
   const poolOrOptions = typeof source === "string" ? { uri: is.nonEmptyText(source, "mariadb", "source") } : source;
@@ -167,7 +150,7 @@ export function mariadb(
   return new MariadbDatabase(
     name,
     "promise" in poolOrOptions ? poolOrOptions.promise() : poolOrOptions,
-    checkOptions("mariadb", options, MARIADB_OPTIONS),
+    checkOptions("mariadb", options, DATABASE_OPTIONS),
   );
 }
 
@@ -189,7 +172,7 @@ class MariadbDatabase
   );
   #databaseChecksum: number | undefined;
 
-  constructor(name: string, source: MariadbPool | MariadbOptions, options: MariadbDatabaseOptions) {
+  constructor(name: string, source: MariadbPool | MariadbOptions, options: DatabaseOptions) {
     super(name, {
       source: "getConnection" in source ? { pool: source } : { create: () => createPool(source) },
       reservedPool,

@@ -69,7 +69,9 @@ interface PostgresDriver {
   readonly Client: DriverClass;
 }
 
-const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
+type CheckedOptions = PostgresOptions & { readonly sslnegotiation?: unknown; readonly enableChannelBinding?: unknown };
+
+const POOL_OPTIONS: PoolOptionNames<CheckedOptions> = {
   spec: {
     connectionString: is.secret(is.text, "a URL as a string"),
     host: is.text,
@@ -81,12 +83,10 @@ const POOL_OPTIONS: PoolOptionNames<PostgresOptions> = {
     ),
     database: is.text,
     ssl: is.anything,
+    sslnegotiation: is.anything,
+    enableChannelBinding: is.anything,
     max: wholeNumber,
   },
-  passThrough: `min poolSize maxUses maxLifetimeSeconds idleTimeoutMillis connectionTimeoutMillis allowExitOnIdle log verify
-    onConnect Client Promise types stream binary options keepAlive keepAliveInitialDelayMillis enableChannelBinding pipeline
-    sslnegotiation client_encoding application_name fallback_application_name statement_timeout query_timeout lock_timeout
-    idle_in_transaction_session_timeout`,
   synonyms: {
     url: "connectionString",
     uri: "connectionString",
@@ -167,7 +167,7 @@ export function postgres(
   // A `pg.Client` also has a `connect` method, so `connectionParameters` is used to tell it from a pool.
   const isPool = "connect" in Object(poolOrOptions) && !("connectionParameters" in poolOrOptions);
   if (isPool) securePool(poolOrOptions);
-  else checkPoolOptions("postgres", poolOrOptions as PostgresOptions, POOL_OPTIONS);
+  else checkPoolOptions("postgres", poolOrOptions as CheckedOptions, POOL_OPTIONS);
   warnIfPasswordDisplaced(isPool ? Reflect.get(poolOrOptions, "options") : poolOrOptions);
   return new PostgresDatabase(name, poolOrOptions, isolationOf("postgres", options));
 }

@@ -28,7 +28,7 @@ export async function viewSettings(typeContext: TaskTypeContext, call: CallOptio
     return own.length === 0 ? [] : [{ session, host, pid, settings: Object.fromEntries(own) }];
   });
   const problem = stored === null ? problemOf(typeContext) : null;
-  const shown = Object.entries(stored ?? {}).filter(([option, value]) => FIXED_SETTINGS[option] !== value);
+  const shown = Object.entries(stored ?? {}).filter(([option]) => !(option in FIXED_SETTINGS));
   return { settings: stored && Object.fromEntries(shown), problem, workerCount: workers.length, differingWorkers };
 }
 

@@ -15,3 +15,21 @@ export type StoredText = string & StoredBrand;
 export function libraryText(text: string): StoredText {
   return text as StoredText;
 }
+
+/** Ends the reason of a refused run. By it, a parent keeps its child's failure from its `catch`. */
+export const REFUSAL_SUFFIX = " (the handler cannot catch this error)";
+
+/** The stored form of `REFUSAL_SUFFIX`. Workers of 0.11 compare these exact bytes. */
+const STORED_REFUSAL_SUFFIX = ' (onAmbiguity is "refuse")';
+
+export function encodeRefusal(plain: string): string {
+  return replaceSuffix(plain, REFUSAL_SUFFIX, STORED_REFUSAL_SUFFIX);
+}
+
+export function decodeRefusal(stored: string): string {
+  return replaceSuffix(stored, STORED_REFUSAL_SUFFIX, REFUSAL_SUFFIX);
+}
+
+function replaceSuffix(text: string, suffix: string, replacement: string): string {
+  return text.endsWith(suffix) ? text.slice(0, -suffix.length) + replacement : text;
+}

@@ -8,7 +8,6 @@ import {
   required,
   type Spec,
 } from "../../../../shared/arguments/check.ts";
-import { retired, retiredDefaults } from "../../../../shared/arguments/retired.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delayOr, period, waitLimit } from "../../../../shared/arguments/times.ts";
 import type { CallOptions } from "../../../connection/store.ts";
@@ -192,18 +191,6 @@ export interface TaskOptions<
    * They also type these calls. If you give `define` or `type` any type argument, give `typeof messages` as the last.
    */
   readonly messages?: Messages;
-  /** @hidden @deprecated Has no effect. */
-  readonly defaults?: "0.8";
-  /** @hidden @deprecated Has no effect. */
-  readonly singleAttemptShutdown?: "finish";
-  /** @hidden @deprecated Has no effect. */
-  readonly onChangedPath?: "hold";
-  /** @hidden @deprecated Has no effect. */
-  readonly stepErrors?: "copy";
-  /** @hidden @deprecated Has no effect. */
-  readonly onAmbiguity?: "refuse";
-  /** @hidden @deprecated Has no effect. */
-  readonly refundTypeRate?: true;
 }
 
 /** Settings of a task type whose input is validated. */
@@ -241,12 +228,6 @@ export const TASK: Spec<ValidatedTaskOptions<unknown, unknown>> = {
   keepLatest: nested<KeepLatest>({ done: keptCount, failed: keptCount, cancelled: keptCount }),
   maxLength: is.countLimit,
   codec: ignoringFalsy(is.codec),
-  defaults: retiredDefaults,
-  singleAttemptShutdown: retired("finish", "give that value as onShutdown"),
-  onChangedPath: retired("hold", "guard each change of a handler with task.patched()"),
-  stepErrors: retired("copy", "list the classes that the handler tests with instanceof in errors"),
-  onAmbiguity: retired("refuse", "call step.effect(), step.publish() and step.append() inside steps"),
-  refundTypeRate: retired(true, "throw snooze() in place of unavailable() if the run must count"),
   [MISPLACED]: {
     concurrency: "set it in start() or work(), or use perKey.concurrency or perType.concurrency",
     limiter: RATE_ADVICE,

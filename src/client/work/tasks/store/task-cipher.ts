@@ -10,7 +10,7 @@ import { hasCode } from "../../../context/operation-context.ts";
 import { type Codec, text } from "../../../kv/codec.ts";
 import { type Encryption, encryptionOf, forWriting, keyIdOf, keyMissing } from "../../../kv/encryption.ts";
 import type { PlainStep, Step } from "../../workflows/history/step-format.ts";
-import type { StoredText } from "../state/stored-text.ts";
+import { decodeRefusal, encodeRefusal, type StoredText } from "../state/stored-text.ts";
 import type { StoredError, TaskError } from "../state/task-error.ts";
 
 /** A ciphertext that is a whole text, or the end of one that reports another task's failure. */
@@ -73,7 +73,8 @@ export class TaskCipher {
     return this.decrypt(ciphertext, name, encryption);
   }
 
-  storeText(plain: string): StoredText {
+  storeText(shown: string): StoredText {
+    const plain = encodeRefusal(shown);
     // Unlike `encrypt`, the encoder accepts half of a surrogate pair, which truncation can leave.
     return (this.writer?.encrypt(new TextEncoder().encode(plain)) ?? escapeText(plain)) as StoredText;
   }
@@ -140,8 +141,8 @@ function escapeText(plain: string): string {
 }
 
 function decodeText(stored: string, decrypt: (ciphertext: string) => string): string {
-  if (!LOOKALIKE.test(stored)) return stored;
-  return stored.endsWith(" ") ? stored.slice(0, -1) : stored.replace(IN_TEXT, decrypt);
+  if (!LOOKALIKE.test(stored)) return decodeRefusal(stored);
+  return stored.endsWith(" ") ? stored.slice(0, -1) : decodeRefusal(stored.replace(IN_TEXT, decrypt));
 }
 
 /** Escapes the messages in which `#readError` looks for a ciphertext. A handler can throw an error with any code. */

@@ -3,11 +3,10 @@ import type { QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { type Advice, AS_CODE, messageIn, refusal, type Wording } from "../../tasks/state/advice.ts";
 import type { TaskReference } from "../../tasks/state/record.ts";
+import { REFUSAL_SUFFIX } from "../../tasks/state/stored-text.ts";
 import type { TaskError } from "../../tasks/state/task-error.ts";
 import type { StepIdentity } from "./step-format.ts";
 
-/** Ends the stored reason of a refused run. It is a format: by it, a parent of any release keeps the error from its `catch`. */
-const SUFFIX = ' (onAmbiguity is "refuse")';
 const MAX_INHERITED_LENGTH = 1_500;
 
 /** Rejects an operator's call, which has changed nothing. */
@@ -21,7 +20,7 @@ type RefusedCall = "wait" | "other";
 
 /** Fails a task without another attempt. */
 export function runRefused(problem: string, call: RefusedCall = "other"): QuorateError {
-  const error = invalidArgument(problem + SUFFIX);
+  const error = invalidArgument(problem + REFUSAL_SUFFIX);
   runRefusals.set(error, call);
   return error;
 }
@@ -36,7 +35,7 @@ export function refusedCallOf(reason: QuorateError | null): RefusedCall | undefi
 
 /** Whether a refusal has failed a task with this reason. */
 export function isAmbiguity(message: string): boolean {
-  return message.endsWith(SUFFIX);
+  return message.endsWith(REFUSAL_SUFFIX);
 }
 
 export function uncertainOwner(method: string, name: unknown, step: string): QuorateError {
@@ -57,7 +56,7 @@ export function inheritedRefusal({ message, cause }: TaskError): QuorateError | 
   // An application's error can have any text.
   if (cause?.code !== "INVALID_ARGUMENT" || !isAmbiguity(message)) return null;
   // Each ancestor adds to it, and a truncated reason would lose the suffix.
-  return runRefused(message.slice(-MAX_INHERITED_LENGTH, -SUFFIX.length), "wait");
+  return runRefused(message.slice(-MAX_INHERITED_LENGTH, -REFUSAL_SUFFIX.length), "wait");
 }
 
 export function sharedName({ name }: StepIdentity, failed: StepIdentity, say: Wording = AS_CODE, id = ""): string {

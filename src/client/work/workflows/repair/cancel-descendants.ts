@@ -4,7 +4,6 @@
  */
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { type Spec } from "../../../../shared/arguments/check.ts";
-import { retired } from "../../../../shared/arguments/retired.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { reasonOf } from "../../../context/error-message.ts";
@@ -31,14 +30,11 @@ export interface TaskCancelOptions extends CallOptions {
    * With true, it does so even if the task has succeeded, or has failed and refuses. With false, it cancels only the children of the current run.
    */
   readonly allDescendants?: boolean;
-  /** @hidden @deprecated Has no effect. */
-  readonly allDescendantsUnlessDone?: true;
 }
 
 export const CANCEL: Spec<TaskCancelOptions> = {
   ...is.CALL,
   allDescendants: is.boolean,
-  allDescendantsUnlessDone: retired(true, "give allDescendants: false"),
 };
 
 /** Each read holds all the steps of a task. */
