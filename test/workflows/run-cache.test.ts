@@ -138,6 +138,26 @@ test("a full cache evicts the run that has waited longest, and does not take one
   assert.deepEqual(await run(tasks[1].result()), ["b", "c"]);
 });
 
+for (const [concurrency, kept] of [
+  [1, 16],
+  [20, 20],
+]) {
+  test(`a worker of concurrency ${concurrency} keeps ${kept} runs, whose loops need no replay`, async () => {
+    const { run, runs, start, submit, send, assertEvicted } = cachingFleet(collect, {
+      steps: 1,
+      limits: { minSteps: 1 },
+    });
+    start({ work: { concurrency } });
+    const tasks = [];
+    while (tasks.length < kept + 2) tasks.push(await submit(1));
+    runs.slice(0, 2).forEach(assertEvicted);
+    for (const task of tasks.slice(2)) await send(task, "a");
+    assert.equal(runs.length, tasks.length);
+    for (const task of tasks.slice(0, 2)) await send(task, "a");
+    for (const task of tasks) assert.deepEqual(await run(task.result()), ["a"]);
+  });
+}
+
 test("a run is not continued after another worker has held its task", async () => {
   const { run, runs, start, submit, send, settle, assertEvicted } = cachingFleet(collect);
   const first = start();

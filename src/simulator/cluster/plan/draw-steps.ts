@@ -20,7 +20,7 @@ export function stepsDefaults(seed: number): { readonly members: number; readonl
   return { members: random.bernoulli(0.1) ? 3 : 1, durationMs: pick(random, [2_500, 3_000, 4_000]) };
 }
 
-/** Has space for about 2 or 30 runs. */
+/** Has space for about 2 runs, or for as many as a worker keeps. */
 export function runCacheOf(seed: number): RunCacheLimits {
   return { minSteps: 1, maxAgeMs: seed % 2 === 0 ? 1_000 : 60_000, maxBytes: seed % 3 === 1 ? 100_000 : 1_500_000 };
 }

@@ -23,6 +23,12 @@ export interface RunCacheLimits {
 export const DEFAULT_LIMITS: RunCacheLimits = { minSteps: 32, maxAgeMs: 60_000, maxBytes: 64 << 20 };
 export const NO_CACHE: RunCacheLimits = { ...DEFAULT_LIMITS, maxBytes: 0 };
 
+/**
+ * A worker keeps as many runs as its concurrency, because the variables of a handler cannot be measured, and its heap must
+ * hold that many anyway. It keeps at least this many, so that a few loops on a worker of concurrency 1 need no replays.
+ */
+const MIN_RUNS = 16;
+
 /** Estimates of the heap that a run retains besides its stored values. */
 const RUN_BYTES = 32 << 10;
 const STEP_BYTES = 1 << 10;
@@ -55,14 +61,16 @@ interface Entry<Run> {
 export class RunCache<Run extends CacheableRun> {
   readonly #store: Store;
   readonly #asyncScope: Pick<ScopeUser, "retain" | "release">;
+  readonly #pool: { readonly concurrency: number };
   readonly #limits: RunCacheLimits;
   /** By task ID, in the order of their suspensions. */
   readonly #entries = new Map<string, Entry<Run>>();
   #bytes = 0;
   #isClosed = false;
 
-  constructor(store: Store, asyncScope: Pick<ScopeUser, "retain" | "release">) {
+  constructor(store: Store, asyncScope: Pick<ScopeUser, "retain" | "release">, pool: { readonly concurrency: number }) {
     this.#store = store;
+    this.#pool = pool;
     this.#asyncScope = asyncScope;
     this.#limits = limitsByStore.get(store) ?? DEFAULT_LIMITS;
   }
@@ -78,8 +86,9 @@ export class RunCache<Run extends CacheableRun> {
     const bytes = RUN_BYTES + STEP_BYTES * run.storedSteps + 3 * run.storedBytes;
     if (bytes > maxBytes) return false;
     this.evict(run.id);
+    const maxRuns = Math.max(MIN_RUNS, this.#pool.concurrency);
     for (const id of this.#entries.keys()) {
-      if (this.#bytes + bytes <= maxBytes) break;
+      if (this.#entries.size < maxRuns && this.#bytes + bytes <= maxBytes) break;
       this.evict(id);
     }
     const timer = clock.after(leftMs, () => this.evict(run.id));

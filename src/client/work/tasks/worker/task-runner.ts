@@ -46,6 +46,7 @@ const MAX_SINGLE_STARTS = 4;
 type Obstacle = "cancelled" | "deadline" | "late" | "exhausted";
 
 interface Collaborators {
+  readonly pool: { readonly concurrency: number };
   readonly settler: TaskSettler;
   readonly prefetch: AdaptivePrefetch | null;
   readonly resumer: Resumer;
@@ -72,14 +73,14 @@ export class TaskRunner {
   readonly #singleStarts: Promise<unknown>[] = [];
   #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
 
-  constructor(parts: TaskWorkerParts, { settler, prefetch, resumer, starts, unavailable }: Collaborators) {
+  constructor(parts: TaskWorkerParts, { pool, settler, prefetch, resumer, starts, unavailable }: Collaborators) {
     this.#resumer = resumer;
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
     this.keyWaits = new KeyWaits(parts);
     this.asyncScope = new ScopeUser(parts.typeContext.store.clock);
-    this.cache = new RunCache(parts.typeContext.store, this.asyncScope);
+    this.cache = new RunCache(parts.typeContext.store, this.asyncScope, pool);
     this.#settler = settler;
     this.#prefetch = prefetch;
     this.#starts = starts;

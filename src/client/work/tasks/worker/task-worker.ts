@@ -152,6 +152,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     // A new key's task would wait behind all prefetched ones, and they would count toward the type's limits.
     const prefetches = typeof handler === "function" && parts.perKey.fair !== true && limit === undefined;
     this.#runner = new TaskRunner(parts, {
+      pool: this.#pool,
       settler: this.#settler,
       prefetch: prefetches ? prefetch : null,
       resumer: this.#resumer,
