@@ -13,9 +13,6 @@ type Request = (IncomingMessage | { readonly raw: IncomingMessage }) & {
 };
 type Response = ServerResponse | { readonly raw: ServerResponse; hijack(): void };
 
-/** Another address of the page, to which release 0.10 redirects, and which users have bookmarked. */
-const PAGE = "index.html";
-
 /**
  * One dashboard per controller class. A request-scoped guard makes Nest create the controller for each request, but
  * logins and connections must outlive it.
@@ -63,7 +60,7 @@ export class QuorateDashboardController {
     const path = [request.params.first, request.params.second].filter((part) => part !== undefined).join("/");
     // The dashboard reads both URLs before it returns. The application's logger reads them later.
     const { originalUrl } = raw as { originalUrl?: string };
-    Object.assign(raw, { originalUrl: path === "" ? url : "/", url: path === PAGE ? "/" : `/${path}` });
+    Object.assign(raw, { originalUrl: path === "" ? url : "/", url: `/${path}` });
     dashboard(raw, rawResponse);
     Object.assign(raw, { originalUrl, url });
   }

@@ -83,7 +83,7 @@ function textUpTo(maxBytes: number): Rule {
 
 export const validKey: Rule = textUpTo(MAX_KEY_BYTES);
 
-/** Returns `replica///<name>//`, which is in no replica. Links of 0.6 report any unknown key under a replica's own prefix. */
+/** Returns `replica///<name>//`, which is in no replica. */
 export function hintPrefixOf(replicaPrefix: ByteString): ByteString {
   return replicaPrefix.replace("/", "///");
 }

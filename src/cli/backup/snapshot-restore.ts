@@ -67,7 +67,7 @@ export async function restoreMember(
   const engine = formatEngineChoice(choice);
   const cluster = newCluster(initialCluster, name, initialAdvertisePeerUrls, initialClusterToken, engine);
   const write = async (staging: string, { keyspace, sha256, revision }: Restorable): Promise<RestoredMember> => {
-    // Release 0.10 leaves these keys in place, so a member that it has restored must not join this one.
+    // The data now differs from the file's, so its hash must too. Members that 0.11 restores derive the same hash.
     if (setCoordinatorLogAside(keyspace)) sha256 = createHash("sha256").update(sha256).digest();
     revision = Math.max(revision, keyspace.revision);
     if (revision > keyspace.revision) {

@@ -43,7 +43,7 @@ function addStatus(endpoint: Command, terminal: Terminal): void {
   ]);
   addClientOptions(command).action(async (options: ClusterOption & { readonly showEngine?: boolean }) => {
     const withEngine = options.showEngine === true;
-    // etcd, PostgreSQL and members before 0.5 report no engine.
+    // etcd and PostgreSQL report no engine.
     const engineOf = ({ engine }: StatusResponse): { Engine?: string } =>
       withEngine ? { Engine: engine || "unknown" } : {};
     await withClient(terminal, command, async (context) => {

@@ -1,7 +1,6 @@
 /**
  * Keeps the small fields of a result that is too large, such as the ID that a compensation needs. An omitted
- * field is stored as null, which is what earlier releases read. An `Omission` beside the value makes current readers
- * throw instead.
+ * field is stored as null, and an `Omission` beside the value makes a read of it throw.
  */
 
 import { type NotStored, resultNotStored, warnNotStored, withUnreadable } from "../../shared/arguments/result.ts";

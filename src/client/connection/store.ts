@@ -32,12 +32,6 @@ import type {
 } from "../../shared/wire/kv.ts";
 import type { CallOptions } from "../context/call-options.ts";
 
-/**
- * How often a slow consumer reads at the revision that it still needs. A busy cluster of release 0.2 keeps a
- * revision for only 90 s after its last use.
- */
-export const KEEP_HISTORY_INTERVAL_MS = 20_000;
-
 export type { CallOptions };
 
 /**

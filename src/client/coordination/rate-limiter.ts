@@ -4,7 +4,7 @@
  *     rate/<name>//window              the number of calls admitted in the window, in decimal; its lease ends the window
  *     rate/<name>//window-settings     `<limit> <windowMs>` of the call that opened the window, on the same lease
  *     rate/<name>//window.<ms>         a further window of another length (`rate-limit-conflict.ts`), with its own
- *                                      lease and `-settings` key. Releases 0.1 and 0.2 do not read it.
+ *                                      lease and `-settings` key.
  *
  *     no window ──(first call grants a lease)──▶ 1 ──▶ 2 ──▶ … ──▶ limit: full ──(the lease ends)──▶ no window
  *
@@ -173,7 +173,7 @@ export class RateLimiter {
       free = Math.min(free, limit - Number(window.count));
       isServed ||= serves;
     }
-    // Every call is counted under the main key, so that earlier releases see it and concurrent calls conflict.
+    // Every call is counted under the main key, so that concurrent calls conflict.
     const main = windows.find(({ kv }) => kv.key === this.#key);
     if (main === undefined) return { free, windows, newKey: this.#key };
     if (isServed) return { free, windows, newKey: null };

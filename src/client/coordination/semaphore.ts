@@ -4,8 +4,8 @@
  *     semaphore/<name>//limit                        the limit in decimal, on the lease of the client that set it
  *     semaphore/<name>//line/of<limit>-<lease>.<n>   a holder or waiter; value: its permits, then a space and its label
  *
- * The limit key can expire while other clients hold permits, so their keys repeat the limit. Older clients write the limit
- * without a lease, and omit `of<limit>-`.
+ * The limit key can expire while other clients hold permits, so their keys repeat the limit. A limit key that an early
+ * release has stored has no lease.
  *
  *     create revision ──▶   2   1 │ 3   1          limit 4: the first two hold 3 permits. The third waits until 3 are free,
  *                                                  and the last waits behind it although one permit is free.
@@ -86,8 +86,7 @@ export interface PermitContender extends Contender {
  * one, so protect writes with a `Guard`.
  *
  * Once the session of the client that set the limit has ended and no holder or waiter remains, the semaphore has no
- * keys. Between early 0.1 and later clients, a differing limit is detected only while the key
- * `semaphore/<name>//limit` exists.
+ * keys.
  */
 export class Semaphore {
   readonly name: string;

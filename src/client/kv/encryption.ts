@@ -24,8 +24,8 @@ export interface Encryption {
   readonly allowPlaintext: boolean;
   /** Whether values are written plain. It implies `allowPlaintext`. `encrypt` ignores it, so writers use `forWriting`. */
   readonly decryptOnly?: boolean;
-  /** `<key ID>:<key check>` of each key, in order. A codec of release 0.4 has none. */
-  readonly fingerprints?: readonly string[];
+  /** `<key ID>:<key check>` of each key, in order. */
+  readonly fingerprints: readonly string[];
   /** Whether plain values are accepted, but no option names their codec. */
   readonly lacksPlaintextCodec?: boolean;
   /** Checks only the header. */

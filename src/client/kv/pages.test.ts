@@ -2,9 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { entries } from "./pages.ts";
 
-/** Reads the keys a to f in pages of three, taking `msPerEntry` for each. Returns the requests as `key@revision`. */
-async function requestsOf(msPerEntry: number): Promise<string[]> {
-  let now = 0;
+/** Reads the keys a to f in pages of three. Returns the requests as `key@revision`. */
+async function requestsOf(): Promise<string[]> {
   const requests: string[] = [];
   const range = async ({ key, rangeEnd, revision, limit }) => {
     requests.push(`${key}@${revision}`);
@@ -12,15 +11,10 @@ async function requestsOf(msPerEntry: number): Promise<string[]> {
     const kvs = keys.slice(0, limit).map((found) => ({ key: found, value: "" }));
     return { kvs, more: keys.length > limit, header: { revision: 7 + requests.length } };
   };
-  const store = { clock: { now: () => now }, range };
-  for await (const _ of entries(store, { key: "a", rangeEnd: "z" }, {}, { pageSize: 3 })) now += msPerEntry;
+  await Array.fromAsync(entries({ range }, { key: "a", rangeEnd: "z" }, {}, { pageSize: 3 }));
   return requests;
 }
 
-test("a slow consumer of a range keeps its revision from expiring, until it has the last page", async () => {
-  assert.deepEqual(await requestsOf(15_000), ["a@0", "b@8", "c\0@8"]);
-});
-
-test("a fast consumer sends one request per page", async () => {
-  assert.deepEqual(await requestsOf(1_000), ["a@0", "c\0@8"]);
+test("a consumer sends one request per page", async () => {
+  assert.deepEqual(await requestsOf(), ["a@0", "c\0@8"]);
 });

@@ -6,7 +6,7 @@
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { SortOrder } from "../../shared/wire/kv.ts";
-import { KEEP_HISTORY_INTERVAL_MS, type ReadOptions, type Store } from "../connection/store.ts";
+import type { ReadOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { type DecodeOptions, Entry } from "./entry.ts";
 import type { KeyRange } from "./list-and-watch.ts";
@@ -73,15 +73,7 @@ export async function* entries<Out>(
     if (page === null) continue;
     const { kvs, more, header } = page;
     revision = revision > 0 ? revision : header.revision;
-    const needsNextPage = more && remaining > kvs.length;
-    let readAt = store.clock.now();
-    for (const kv of kvs) {
-      yield new Entry(kv, decoding);
-      if (!needsNextPage || store.clock.now() - readAt < KEEP_HISTORY_INTERVAL_MS) continue;
-      // If this read fails, the request for the next page reports the reason.
-      await store.range(rangeRequest(kv.key, { revision, countOnly: true }), ctx.callOptions()).catch(() => undefined);
-      readAt = store.clock.now();
-    }
+    for (const kv of kvs) yield new Entry(kv, decoding);
     const last = kvs.at(-1);
     if (!more || last === undefined) return;
     remaining -= kvs.length;

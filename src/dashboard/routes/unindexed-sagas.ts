@@ -1,5 +1,5 @@
 /**
- * Finds the stuck sagas that release 0.10 has stored, and may still store, without an index entry. The store passes over
+ * Finds the stuck sagas that release 0.10 has stored without an index entry. The store passes over
  * all finished sagas for that, so a client remembers the result, and spends only a fixed share of its time on searching.
  */
 import { hasCode } from "../../client/context/operation-context.ts";

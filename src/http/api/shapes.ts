@@ -68,7 +68,6 @@ export function checkShape(shape: Shape, value: unknown, name: string): void {
       return;
     }
     case undefined:
-      // A worker of 0.4 would hand it to the handler in its escaped form.
       if (isEncoded(value)) throw badRequest(`${name} has a key that is reserved for codecs: rename the key`);
   }
 }

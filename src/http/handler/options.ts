@@ -12,7 +12,7 @@ export interface HttpCallbackOptions {
   readonly url: string;
   /** Fails an attempt whose callback has not arrived this many ms after the 202. At most a year. */
   readonly timeoutMs: number;
-  /** Puts the task's ID in the URL's query, which proxies do not normalize. Needs an API of 0.5. Default: false. */
+  /** Puts the task's ID in the URL's query, which proxies do not normalize. Default: false. */
   readonly idInQuery?: boolean;
 }
 

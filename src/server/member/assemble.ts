@@ -22,7 +22,6 @@ import type { SilenceOptions } from "../replica/options.ts";
 import { peerAddress } from "../replica/peers.ts";
 import { recoveredMembers } from "../replica/recovered-members.ts";
 import type { GroupReplica } from "../replica/replica.ts";
-import { COMMAND_FORMAT } from "../state-machine/command.ts";
 import { Keyspace } from "../state-machine/keyspace.ts";
 import type { ClusterDescription } from "./bootstrap.ts";
 import { BootstrapId } from "./bootstrap-id.ts";
@@ -180,7 +179,6 @@ async function build(
     removed: replica?.keyspace.members.removed() ?? [],
     responder: {
       id: memberId,
-      commandFormat: COMMAND_FORMAT,
       bootstrapId: bootstrapId.value,
       appliedIndex: replica?.status().engine.applied ?? 0,
       state: { revision: (replica?.keyspace ?? keyspace).revision, peerUrls: options.initialAdvertisePeerUrls.join() },

@@ -38,8 +38,6 @@ export interface ClusterDescription {
 /** The state of the member that sent a description. */
 export interface Responder {
   readonly id: MemberId;
-  /** Release 0.10 raises the revision only if every member reports at least 2. */
-  readonly commandFormat: number;
   /** The cluster's bootstrap ID, or 0n if the member did not know it at `appliedIndex`. */
   readonly bootstrapId: bigint;
   readonly appliedIndex: number;

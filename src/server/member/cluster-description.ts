@@ -16,11 +16,10 @@ export function encodeDescription({ clusterId, engine, members, removed, respond
 }
 
 function decodeResponder(value: unknown): Responder {
-  const { id, commandFormat, bootstrapId, appliedIndex, state } = value as Record<string, unknown>;
+  const { id, bootstrapId, appliedIndex, state } = value as Record<string, unknown>;
   const { revision, peerUrls } = (state ?? {}) as Record<string, unknown>;
   return {
     id: BigInt(String(id)),
-    commandFormat: Number(commandFormat),
     bootstrapId: BigInt(String(bootstrapId)),
     appliedIndex: Number(appliedIndex),
     ...(typeof revision === "number" && typeof peerUrls === "string" && { state: { revision, peerUrls } }),

@@ -64,7 +64,7 @@ export interface Hello {
    * to such a connection, because the two links would then keep each other open forever.
    */
   readonly isDialBack?: boolean;
-  /** The sender's advertised addresses. Missing if the sender is an older version or is not listening. */
+  /** The sender's advertised addresses. Missing if the sender is not listening. */
   readonly addresses?: readonly Address[];
   /**
    * The cluster's bootstrap ID, or 0n if the sender does not know it yet. Missing if the sender supports only command

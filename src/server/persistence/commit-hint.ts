@@ -4,7 +4,7 @@
  *     0    4       8        16
  *     | hc | flags | commit |
  *
- * The checksum is seeded with the slot's. Versions up to 0.4 rewrite only the slot, which invalidates the hint.
+ * The checksum is seeded with the slot's. A hint is therefore invalid once only its slot has been rewritten.
  */
 import { checksum } from "./checksum.ts";
 import { readNumber, writeNumber } from "./record.ts";

@@ -13,7 +13,7 @@ import { readWhole } from "./whole-file.ts";
 export const identityName = "identity";
 export const newIdentityName = "identity.new";
 const formatVersion = 1;
-/** Earlier releases refuse an unknown format, whereas they would repair an identity that is missing or damaged. */
+/** The format of a sealed directory's identity. */
 const sealedFormat = 2;
 const maxIdentityBytes = 4096;
 

@@ -6,9 +6,9 @@
  *     0    4      8         16        24       32        40       48     52  53          85           86     88
  *     | hc | form | version | cluster | member | segment | batch  | chain|len| engine ...| repairable | size |
  *
- * Slot 0 is at byte 0, slot 1 at 4096. `repairable` is 0 (unknown), 1 (no) or 2 (yes). Version 0.1.0 ignores it and writes 0.
+ * Slot 0 is at byte 0, slot 1 at 4096. `repairable` is 0 (unknown), 1 (no) or 2 (yes). Version 0.1.0 wrote 0.
  * The low 15 bits of `size` are 1 plus the segment's size in whole pages, and the top bit marks a clean shutdown.
- * Versions up to 0.2 ignore it and write 0. A commit hint may follow each slot (commit-hint.ts).
+ * Versions up to 0.2 wrote 0. A commit hint may follow each slot (commit-hint.ts).
  */
 import type { Disk, DiskFile } from "../../environment.ts";
 import { InvariantViolation } from "../../errors.ts";

@@ -43,8 +43,6 @@ export interface ReportRequest {
 interface ReportPage {
   readonly leases: readonly (readonly [id: string, remainingMs: number])[];
   readonly more: boolean;
-  /** Release 0.10 ignores a report without it. */
-  readonly excludesOutages: true;
 }
 
 interface Report {
@@ -106,7 +104,6 @@ export class LeaseCarryOver {
     return {
       leases: unchanged.map(({ id, remainingMs }) => [id.toString(), remainingMs]),
       more: end < leases.length,
-      excludesOutages: true,
     };
   }
 

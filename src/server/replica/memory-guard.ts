@@ -1,7 +1,6 @@
 /**
  * Compacts history before it exhausts this member's memory, unless the configuration forbids that. A
- * follower sends a request to the leader, whose own configuration can refuse it. Leaders of 0.6 and earlier do not
- * respond.
+ * follower sends a request to the leader, whose own configuration can refuse it.
  */
 import type { Logger } from "../../environment.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";

@@ -82,8 +82,8 @@ export class PeerMeter implements Transport {
   }
 
   /**
-   * Measures the round-trip time with a lease query that has no ID, which every version rejects immediately and without
-   * side effects. A dedicated operation would not work with older members, because peers ignore unknown operations.
+   * Measures the round-trip time with a lease query that has no ID, which a peer rejects immediately and without
+   * side effects.
    */
   #probe(id: MemberId, rpc: PeerRpc): void {
     const startedAt = this.#clock.now();

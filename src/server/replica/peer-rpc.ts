@@ -14,10 +14,7 @@ import { FrameKind, type Transport } from "../peers/transport.ts";
 const encoder = new TextEncoder();
 const decoder = new TextDecoder();
 
-/**
- * The RPC operations. The numbers are part of the wire format. Do not reuse 6: a leader of 0.2 sends it before it compacts
- * unused history, and keeps that history as long as a member does not respond.
- */
+/** The RPC operations. The numbers are part of the wire format. */
 export const Operation = {
   renewLease: 1,
   leaseTimeToLive: 2,

@@ -1,6 +1,6 @@
 /**
  * Fetches each peer's revision samples once after a start, so that rolling restarts do not delay periodic compaction.
- * Members of 0.4 and earlier do not respond. After one retention period, this member's own samples suffice.
+ * After one retention period, this member's own samples suffice.
  */
 import type { Clock, MemberId } from "../../environment.ts";
 import type { ReplicaOptions } from "./options.ts";

@@ -45,10 +45,7 @@ export const CommandKind = {
 } as const;
 export type CommandKind = (typeof CommandKind)[keyof typeof CommandKind];
 
-/** The newest set of commands that this version can apply. A command is proposed only if all members support it. */
-export const COMMAND_FORMAT = 2;
-
-/** A proposed bootstrap ID; see docs/internals/transport.md. Members that support only command format 1 ignore it. */
+/** A proposed bootstrap ID; see docs/internals/transport.md. */
 export interface BootstrapProposal {
   readonly id: bigint;
   /**

@@ -1,6 +1,6 @@
 /**
  * The lease IDs of the sessions that a standalone embedded member's own process opens. The ID marks them, so the mark is
- * as durable as the lease, needs no write and is invisible to older releases.
+ * as durable as the lease, and needs no write.
  *
  * The upper half of such an ID is a constant, and the lower half is random. A member never generates one.
  */

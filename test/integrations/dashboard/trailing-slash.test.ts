@@ -50,7 +50,7 @@ test("a Nest controller serves both forms", async (t) => {
     const params = { first: request.url.split("/")[2] || undefined };
     controller.serveQuorateDashboard(Object.assign(request, { params }), response);
   });
-  for (const address of ["", "/", "/index.html"].map((end) => `${origin}/admin${end}`)) {
+  for (const address of ["", "/"].map((end) => `${origin}/admin${end}`)) {
     const page = await fetch(address, { redirect: "manual" });
     assert.deepEqual(linksOf(await page.text(), address), linksBelow(`${origin}/admin`));
   }

@@ -100,7 +100,7 @@ const STANDALONE = `
 
 async function assertDashboard(base: string, adapter: string): Promise<void> {
   // On Fastify, Nest cannot route a path with a trailing slash.
-  for (const address of [`${base}?from=menu`, `${base}/index.html`, ...(adapter === "express" ? [`${base}/`] : [])]) {
+  for (const address of [`${base}?from=menu`, ...(adapter === "express" ? [`${base}/`] : [])]) {
     const page = await fetch(address, { redirect: "manual" });
     assert.deepEqual(linksOf(await page.text(), address), linksBelow(base));
   }
@@ -109,8 +109,7 @@ async function assertDashboard(base: string, adapter: string): Promise<void> {
   // The error quotes the value, which shows that the request body reached the dashboard.
   assert.match(await (await post(`${base}/api/login`, { name: 42 })).text(), /name is 42/);
   for (const headers of [{ "x-not-admin": "1" }, { "x-stranger": "1" }]) {
-    for (const path of ["", "/index.html", "/app.js"])
-      assert.equal((await fetch(base + path, { headers })).status, 403);
+    for (const path of ["", "/app.js"]) assert.equal((await fetch(base + path, { headers })).status, 403);
   }
   for (const headers of [{}, { "x-not-admin": "1" }, { "x-stranger": "1" }, { origin: "http://other.example" }]) {
     const { status } = await post(`${base}/api/session`, {}, headers);

@@ -191,7 +191,6 @@ export class RemoteStore implements ObservedStore {
       inFlight: this.#inFlight,
       stalls,
       checkRevision,
-      readAt: (key, revision) => this.range(rangeRequest(key || "\0", { revision, countOnly: true })),
     });
     identity.onChange((reason) => {
       freshness.reset(identity.revision);

@@ -263,23 +263,6 @@ describe("a slow consumer", () => {
     await world.advance(10);
     assert.deepEqual(late.batches, quick.batches);
   });
-
-  test("keeps its last revision from expiring by reading at it, for as long as its watch is paused", async () => {
-    const { world, members, cluster, stream } = watchFixture();
-    const watch = world.store(members, { watchBufferBytes: 100 }).watch(watchRequest("a"));
-    await world.runUntil(watch.ready);
-    cluster.revision = 11;
-    stream(0).send(response(1, 11, { events: [put("a", 11)] }));
-    const reads = () =>
-      members
-        .flatMap((member) => member.callsOf(methods.range))
-        .filter(({ request }) => request.key === "a" && request.revision === 11).length;
-    await world.advance(50_000);
-    assert.equal(reads(), 2);
-    consume(watch);
-    await world.advance(50_000);
-    assert.equal(reads(), 2);
-  });
 });
 
 describe("a watch stream", () => {

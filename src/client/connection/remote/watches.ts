@@ -18,7 +18,7 @@ import { Backoff } from "../backoff.ts";
 import { CallFailure } from "../channel.ts";
 import { historyLost } from "../cluster-change.ts";
 import { storeErrors } from "../errors.ts";
-import { KEEP_HISTORY_INTERVAL_MS, type WatchCall, type WatchRequest } from "../store.ts";
+import type { WatchCall, WatchRequest } from "../store.ts";
 import { classifyFailure } from "./classify-failure.ts";
 import { awaitsNewPassword, type Credentials, MIN_LOGIN_MS } from "./credentials.ts";
 import type { Freshness } from "./freshness.ts";
@@ -56,7 +56,6 @@ export interface WatchesOptions {
   readonly stalls: StallReporter | undefined;
   /** Starts a linearizable read of this key, which leads to `invalidate` if the cluster was restored. */
   readonly checkRevision: (key: string) => void;
-  readonly readAt: (key: string, revision: number) => Promise<unknown>;
 }
 
 export class Watches {
@@ -70,7 +69,6 @@ export class Watches {
   readonly #streams = new Map<WatchStream, number>();
   /** The watches that are waiting for a stream. */
   #waiting = new Set<RemoteWatch>();
-  #isKeepingHistory = false;
   #isAssigning = false;
   /** Set after a failure, so that the next stream is opened only after a backoff. */
   #needsBackoff = false;
@@ -212,7 +210,6 @@ export class Watches {
         onCanceled: (from, watch, reason) => this.#onCanceled(from, watch, reason),
         onBufferFull: (watch) => {
           watch.isPaused = true;
-          this.#keepHistory();
         },
         checkRevision: (watch) => this.#options.checkRevision(watch.request.key),
       });
@@ -225,21 +222,6 @@ export class Watches {
       this.#needsBackoff = true;
       return null;
     }
-  }
-
-  /** Reads at the last revision of each paused watch, until none is paused. A member does not know of these watches. */
-  #keepHistory(): void {
-    if (this.#isKeepingHistory) return;
-    this.#isKeepingHistory = true;
-    const { clock, readAt } = this.#options;
-    const read = async (): Promise<void> => {
-      const paused = [...this.#all].filter(({ isPaused }) => isPaused);
-      // If the revision is compacted, the watch reports that when it resumes.
-      await Promise.allSettled(paused.map(({ request, nextRevision }) => readAt(request.key, nextRevision - 1)));
-      this.#isKeepingHistory = false;
-      if ([...this.#all].some(({ isPaused }) => isPaused)) this.#keepHistory();
-    };
-    clock.after(KEEP_HISTORY_INTERVAL_MS, () => void read()).deferrable?.();
   }
 
   #detectProgressOrder(stream: WatchStream, { channel }: Connected, token: string): void {

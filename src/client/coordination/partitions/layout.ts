@@ -6,8 +6,7 @@
  *     partitions/<name>//member/<member>   one for each running `own()`, on its session; value: its `instanceId`, if any
  *     partitions/<name>//owner/<number>    the partition's lock, on its owner's session; value: `<member> <value>`
  *
- * A member's ID is `<lease>.<n>`, preceded by `<hash of instanceId>-` if it has one. Release 0.8 accepts any ID without a
- * space, and ignores the members' values and the keys under `failing/`.
+ * A member's ID is `<lease>.<n>`, preceded by `<hash of instanceId>-` if it has one. It contains no space.
  */
 
 import { byteStringOfText, textOf } from "../../../shared/wire/byte-string.ts";

@@ -5,8 +5,6 @@
  *     txn/restored/<realm>                              the original's coordinator ID
  *     txn/restored/<realm>/slot/<slot>                  its slots, unchanged
  *     txn/restored/<realm>/branch/<name>/<participant>  a branch that recovery has found and cannot decide
- *
- * Release 0.10 ignores these keys. It would take a slot under `txn/slot/` for one of the new ID, and clear its decision.
  */
 
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";

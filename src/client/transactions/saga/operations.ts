@@ -57,7 +57,7 @@ export interface SagaAuditInfo extends CallOptions {
 
 const AUDIT: Spec<SagaAuditInfo> = { ...is.CALL, by: required(is.nonEmptyText), reason: required(is.nonEmptyText) };
 
-/** The output of `skip` stays in a record of up to this size, where processes of earlier releases read it whole. */
+/** The output of `skip` stays in a record of up to this size. */
 const MAX_REPAIRED_BYTES = 1_300_000;
 
 /** Lists sagas of one type and repairs stuck ones. */

@@ -4,7 +4,7 @@
  *     put chunks and the `x` key ──▶ the record refers to them ──▶ the saga ends ──▶ attach them to the record's lease, delete `x`
  *
  * Chunks have no lease until the saga ends. The `x` key is among those that every definition watches, so another process
- * attaches the chunks if their saga was ended by a process that crashed or is of an earlier release. Chunks that no record
+ * attaches the chunks if their saga was ended by a process that crashed. Chunks that no record
  * refers to, because their writer crashed, expire with the others.
  */
 import { logOf } from "../../../shared/arguments/warning.ts";

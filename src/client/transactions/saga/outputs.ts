@@ -2,7 +2,7 @@
  * Decides where a step's output is stored, and presents it to its readers.
  *
  *     fits in the record ──▶ `output`
- *     within the limits ───▶ `chunks`, and in `output` the fields that fit, for processes of earlier releases
+ *     within the limits ───▶ `chunks`, and in `output` the fields that fit
  *     otherwise ───────────▶ `notStored`, and in `output` the fields that fit; reading another field throws
  */
 

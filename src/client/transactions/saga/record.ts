@@ -7,7 +7,7 @@
  *     saga/<type>//l/<id>/o     the owner key, attached to the owner's lease
  *     saga/<type>//l/<id>/c     cancellation was requested; the value is the reason
  *     saga/<type>//l/<id>/x     the saga has chunks that are not yet attached to its record's lease
- *     saga/<type>//s/<id>       the saga is stuck; release 0.10 neither writes nor deletes this key
+ *     saga/<type>//s/<id>       the saga is stuck; only a hint, because data of 0.10 can lack it or hold a stale one
  *     saga/<type>//v/<id>/…     the chunks of outputs that do not fit in the record (`output-chunks.ts`)
  *     saga/<type>//d/<process>  a running definition, attached to its process's lease; the value is its plan's shape
  *

@@ -34,7 +34,7 @@ export type BufferedWrite = { readonly value: ByteString; readonly lease: LeaseI
 
 /** The buffered writes and read locks of a prepared branch. */
 export interface BranchRecord {
-  /** The name of the participant that prepared it. Releases before 0.9 neither write nor read it. */
+  /** The name of the participant that prepared it. Absent in branches from before 0.9. */
   readonly participant?: string | undefined;
   readonly writes: ReadonlyMap<ByteString, BufferedWrite>;
   readonly reads: readonly ByteString[];

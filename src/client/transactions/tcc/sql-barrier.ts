@@ -186,7 +186,7 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
             `${key} was rolled back while its work was running, so later statements may have committed`,
           );
         }
-        // The sweep of an earlier release can leave a compensation's row alone, which would make the next one a
+        // The sweep of an earlier release may have left a compensation's row alone, which would make the next one a
         // duplicate. Reading it before the work would fix the work's snapshot before it has taken its locks.
         await refuseIfUndone();
         return { did: "done", result };
@@ -218,7 +218,7 @@ function isDeadlock(error: unknown): boolean {
 
 /**
  * Encodes a result as JSON. One that is not whole starts with a space, which `JSON.stringify` never writes, and describes
- * the omission in an additional field. Earlier releases can therefore still read the fields that were kept.
+ * the omission in an additional field.
  */
 function encodeResult({ value, types = [], notStored }: StoredResult): string | undefined {
   if (notStored === undefined) return value === undefined ? undefined : JSON.stringify(value) + noteText(types);

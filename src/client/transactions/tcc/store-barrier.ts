@@ -60,7 +60,7 @@ interface Row {
   readonly notStored?: Omission | undefined;
 }
 
-/** Replaces `by` in the row of a call that was undone. Barriers of earlier releases then refuse that call too. */
+/** Replaces `by` in the row of a call that was undone. */
 const UNDONE = "undone";
 const LEASE_MARGIN_MS = 60_000;
 /** The store's default request size limit. A larger result would make the commit fail. */

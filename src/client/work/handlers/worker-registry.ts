@@ -70,7 +70,7 @@ export interface WorkerListOptions extends CallOptions {
 const LIST: Spec<WorkerListOptions> = { ...is.CALL, kind: is.oneOf("task", "queue") };
 
 type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "startedAt" | "paused">> & {
-  /** The newest format that the consumer can read. Release 0.10 warns of a worker without it. */
+  /** The newest format that the consumer can read. A release that raises the format needs it to find older workers. */
   readonly format?: number;
   /** See `ProcessIdentity`. */
   readonly timeOrigin?: number;

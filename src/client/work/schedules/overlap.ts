@@ -3,7 +3,7 @@
  *
  * The IDs of a schedule's tasks sort by due time, followed by the triggered ones. The search starts at the schedule's
  * `unfinishedFrom`, so it normally reads one record. It reads a range rather than one stored ID, so that it also finds
- * the tasks of older schedulers, of `overlap: "allow"`, and of a schedule that was deleted and created again.
+ * the tasks of `overlap: "allow"`, and of a schedule that was deleted and created again.
  */
 
 import type { KeyValue } from "../../../shared/wire/kv.ts";

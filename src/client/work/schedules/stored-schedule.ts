@@ -52,7 +52,7 @@ export type Schedule = ScheduleOptions & {
   readonly pausedAt?: number;
 };
 
-/** A schedule's stored JSON. Older schedulers copy the fields that they do not know when they advance it. */
+/** A schedule's stored JSON. A scheduler copies the fields that it does not know when it advances the schedule. */
 export type StoredSchedule = ScheduleOptions & {
   readonly [BOUNDS]?: StoredBounds | undefined;
   readonly [PAUSED_AT]?: number | undefined;
@@ -151,7 +151,7 @@ function describeTiming(when: When): string {
   return when.cron === undefined ? `every ${when.everyMs}` : `${when.cron} in ${when.timeZone ?? "UTC"}`;
 }
 
-/** Earlier releases would run a schedule outside its bounds. They skip this form, because it has no `task`. */
+/** The stored form of a schedule that has bounds or is paused. */
 interface BoundedFormat {
   readonly format: 2;
   readonly task?: undefined;
@@ -159,7 +159,7 @@ interface BoundedFormat {
   readonly schedule: StoredSchedule;
 }
 
-/** Takes the place of a paused schedule's bounds. To release 0.10, the schedule has reached its run limit. */
+/** Takes the place of a paused schedule's bounds. This is the stored form of a pause, which 0.11 reads too. */
 interface Pause {
   readonly maxRuns: 0;
   readonly runs: number;
@@ -168,8 +168,8 @@ interface Pause {
 }
 
 /**
- * The note of the input is a field, so that a scheduler of release 0.10 keeps it. That release can also put the field back
- * with another input, which the checksum reveals.
+ * The note of the input is a field, because every run rewrites the schedule. In data of 0.10, the field can belong to
+ * another input, which the checksum reveals.
  */
 const TYPES = "$quorate.types";
 

@@ -1,7 +1,6 @@
 /**
  * Sends a workflow a message from an SQL transaction. The transaction submits a task of the type `<type>/tx.send`, and writes
- * a control key of the workflow's type. Each worker that sees this key also runs those tasks. A worker of release 0.10
- * knows neither, so the tasks wait.
+ * a control key of the workflow's type. Each worker that sees this key also runs those tasks.
  *
  * Order: a task's key is the recipient's ID, and it holds that key's only slot until it ends.
  * Exactly once: the write that stores the message also stores the task's checkpoint, under its claim. The message's ID

@@ -12,9 +12,6 @@ import type { SessionSource } from "../../session/session.ts";
 import type { TxnBatcher } from "../../session/txn-batcher.ts";
 import type { GroupLayout, TopicLayout } from "./layout.ts";
 
-/** The value of a membership key. Release 0.10 divides the partitions in another way if a member has any other. */
-const BALANCED: ByteString = "balanced";
-
 interface MembershipParts {
   readonly sessions: SessionSource;
   readonly layout: TopicLayout;
@@ -42,7 +39,7 @@ export class Membership {
   }
 
   async join(compare: readonly Compare[] = []): Promise<void> {
-    const success = [putOp(this.#key, BALANCED, this.#batcher.session.id)];
+    const success = [putOp(this.#key, "", this.#batcher.session.id)];
     const { succeeded, revision } = await this.#batcher.add({ request: { compare, success, failure: [] } });
     if (!succeeded) return;
     this.#joinedAt = revision;

@@ -56,7 +56,7 @@ export const RAISED = {
   futureRevision: "QR007",
 } as const;
 
-/** The SQLSTATE of a write to a sealed schema. In class 42, clients of 0.6 also report it without a retry. */
+/** The SQLSTATE of a write to a sealed schema. */
 export const SEALED = "42Q01";
 
 /** The SQLSTATE of a role that may not wait for a flush. Its write has already committed. */

@@ -8,6 +8,7 @@ import { isMissing } from "../connection/errors.ts";
 import type { FlatWrite } from "./flat-write.ts";
 import { Reader } from "./wire.ts";
 
+/** Serves schemas before `FLAT_BROADCASTS`, and every schema while its version is unknown. */
 const WRITE_SMALL: Statement = { name: "write_small", isProcedure: true, isWrite: true };
 const WRITE_FLAT: Statement = {
   ...WRITE_SMALL,

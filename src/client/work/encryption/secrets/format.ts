@@ -27,7 +27,7 @@ export interface ClientKeys {
 
 /** Equal for codecs with the same keys and stage. */
 export function hashOf(encryption: Encryption): string {
-  return murmur53(`${stageOf(encryption)} ${encryption.fingerprints?.join()}`, 0).toString(36);
+  return murmur53(`${stageOf(encryption)} ${encryption.fingerprints.join()}`, 0).toString(36);
 }
 
 /** Returns null if the value is damaged. */

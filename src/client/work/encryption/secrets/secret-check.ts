@@ -60,7 +60,7 @@ export class SecretCheck {
 
   /** Checks and registers the keys once for each session. Returns a promise only until then. Never rejects. */
   beforeUse(encryption: Encryption | undefined, sessions: SessionSource): Promise<void> | undefined {
-    if (encryption?.fingerprints === undefined) return undefined;
+    if (encryption === undefined) return undefined;
     const checks = this.#checks.get(sessions) ?? new Map<string, Check>();
     const hash = hashOf(encryption);
     const last = checks.get(hash);
@@ -97,7 +97,7 @@ export class SecretCheck {
   }
 
   /** Whether the first key may be mistyped: it is unchecked, or its ID has another secret, which the codec lacks. */
-  isInDoubt({ fingerprints = [] }: Encryption): boolean {
+  isInDoubt({ fingerprints }: Encryption): boolean {
     const [first = ""] = fingerprints;
     if (this.#entryOf(first) === undefined) return true;
     return this.#conflicts(fingerprints).some(([other]) => idOf(other) === idOf(first));

@@ -2,7 +2,7 @@
  * After a batch handler has thrown, each item has a limit on the size of its next batch. The limit is stored whenever the
  * item is released without using an attempt, so that any consumer continues the halving.
  *
- * It is stored as zeros before the attempt count, which earlier releases ignore: n zeros are a limit of 2^(n - 1).
+ * It is stored as zeros before the attempt count: n zeros are a limit of 2^(n - 1).
  */
 export const NO_BATCH_LIMIT: number = Number.POSITIVE_INFINITY;
 

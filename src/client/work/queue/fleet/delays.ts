@@ -1,6 +1,6 @@
 /**
- * How long a worker leaves each duty to the workers that rank before it (`fleet-view.ts`). Workers of 0.10 use the same
- * formulas. They only avoid duplicate work: a transaction decides which worker succeeds.
+ * How long a worker leaves each duty to the workers that rank before it (`fleet-view.ts`).
+ * The delays only avoid duplicate work: a transaction decides which worker succeeds.
  */
 
 /** How long other consumers leave a message to its partition's owner, at least. */

@@ -5,7 +5,7 @@
  *     tier    0  │  1  │   2   │   3    │
  *
  * The two consumers of tier 0, the deputies, are always on duty. Another tier is on duty for `CALL_MS` after a call for
- * help. Only enrolled consumers have a rank; all others, such as those of earlier releases, are always on duty.
+ * help. Only enrolled consumers have a rank; all others are always on duty.
  * Like ownership, duty is a hint: every consumer polls all partitions. Does no I/O.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";

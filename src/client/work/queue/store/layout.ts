@@ -140,7 +140,7 @@ export class Layout {
   get paused(): ByteString {
     return `${this.wakes}paused`;
   }
-  /** The prefix of the keys of `../fleet/roster.ts`. Earlier releases take them for wake-ups of a partition that does not exist. */
+  /** The prefix of the keys of `../fleet/roster.ts`. They are under `wakes`, where no partition has that number. */
   get roster(): ByteString {
     return `${this.wakes}ff/`;
   }

@@ -38,7 +38,7 @@ export async function removeTask(
   return changed > 0;
 }
 
-/** Removes the copies of steps' errors that workers of release 0.10 keep in the type's activity. Call it with each removal. */
+/** Removes the copies of steps' errors that release 0.10 has stored in the type's activity. Call it with each removal. */
 export async function removeErrorTexts({ store, keys }: TaskTypeContext, ctx: OperationContext): Promise<void> {
   for (;;) {
     const [kv] = (await ctx.race(store.range(rangeRequest(keys.activity), ctx.callOptions()))).kvs;

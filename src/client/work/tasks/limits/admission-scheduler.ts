@@ -6,7 +6,7 @@
  *           └▶ standby ─(its delay)──▶ capacity is still unused ────────────────────▶ check, and take over if it admits
  *                                   └▶ the key is full, and a new task may be urgent ▶ check, later if the worker is idle
  *
- * Ranks are hints. Any number of workers may check a key at once, as those of earlier releases do.
+ * Ranks are hints. Any number of workers may check a key at once.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";

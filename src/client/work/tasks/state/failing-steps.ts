@@ -1,4 +1,4 @@
-/** The steps of a task type that have failed in the last hour. They are a field of its activity, which workers of 0.6 keep. */
+/** The steps of a task type that have failed in the last hour. They are a field of its activity. */
 import { OTHER } from "../../../telemetry/attributes.ts";
 
 export const MAX_FAILING_STEPS = 10;

@@ -62,7 +62,7 @@ function decodeLocation<Fields>({ lane, token, ...others }: Stored<Fields>): Fie
   return { ...others, partition: visiblePartition(lane), hasSteps: isHidden(lane), messageId: token } as Fields;
 }
 
-/** The message of a postponement takes the place of `reason`, where earlier releases and the SQL views show it. */
+/** The message of a postponement takes the place of `reason`, where the SQL views show it. */
 interface StoredReasons {
   readonly reason?: StoredText | undefined;
   readonly postponed?: {
@@ -179,7 +179,7 @@ export function decodeBlocked(key: ByteString, value: ByteString): Blocked {
 
 type StoredHistory = Omit<History, "chunks" | "isCancelled"> & {
   readonly chunks?: { readonly token: ByteString; readonly count: number } | undefined;
-  /** Holds the input of a cancelled task. Release 0.10 would resume its handler, but retries no task that lacks an input. */
+  /** Holds the input of a task that failed after its cancellation. It is the only stored sign of `isCancelled`. */
   readonly cancelled?: Pick<StoredHistory, "input" | "chunks">;
 };
 

@@ -2,8 +2,8 @@
  * A task's labels, and their index.
  *
  * The labels are in the task's message and its open record, and later in its history. The index has one entry for each,
- * which is written and deleted with the record and shares its lease. An entry is only a hint, because release 0.10 neither
- * copies labels nor deletes entries: a search tests the task itself, and `../changes/stale-labels.ts` deletes what is left.
+ * which is written and deleted with the record and shares its lease. An entry is only a hint, because data of 0.10
+ * can hold stale entries: a search tests the task itself, and `../changes/stale-labels.ts` deletes what is left.
  */
 import { badValue, invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
 import { describe, isPlainObject } from "../../../../shared/arguments/describe.ts";

@@ -154,7 +154,7 @@ export interface OpenRecord extends TaskLocation {
   readonly postponed?: StoredPostponement | undefined;
   readonly errors?: readonly StoredFailure[] | undefined;
   readonly parent?: TaskReference | undefined;
-  /** A copy of those in the message, which release 0.10 drops. */
+  /** A copy of those in the message. A record that release 0.10 has rewritten lacks it. */
   readonly labels?: TaskLabels | undefined;
   /** Set when the task is suspended. It remains if the task is resumed by its due time. */
   readonly waits?: readonly TaskWait[];

@@ -7,7 +7,7 @@ import { CheckLoop } from "../store/check-loop.ts";
 import type { Service } from "../store/service.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
-/** By then, a rolling upgrade has usually replaced the old workers. A worker that is not first looks again this often. */
+/** The delay of the first sweep. A worker that is not first looks again this often. */
 const FIRST_MS = 600_000;
 const SWEEP_MS = 86_400_000;
 

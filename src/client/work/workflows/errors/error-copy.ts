@@ -113,7 +113,7 @@ class Copier {
     this.#maxNamesLength = extent === "large" ? MAX_DATA_LENGTH : MAX_LOST_NAMES_LENGTH;
   }
 
-  /** Keeps the plain properties where earlier releases read them, also those that have lost a credential. */
+  /** Stores the plain properties, also those that have lost a credential. */
   thrown(error: object, texts: TaskError): NonNullable<PlainStep["thrown"]> {
     const fields = errorFields(error, texts.message);
     let freeLength = MAX_DATA_LENGTH;

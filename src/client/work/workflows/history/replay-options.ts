@@ -1,6 +1,6 @@
 /**
- * The marker `w/options`, which a task stores with its first step and keeps until it continues. It tells a worker of 0.10
- * to copy errors and to refuse ambiguous calls, whatever that worker's options are.
+ * The marker `w/options`, which a task stores with its first step and keeps until it continues. Its exact bytes
+ * identify a history that gets the full check of its path. A history without them gets a weaker check, so they must not change.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { PATHS, type StepData } from "./step-format.ts";

@@ -1,7 +1,6 @@
 /**
  * The stored form of a request's outcome. A request is an ordinary message until `receiveRequest` takes it. The holder then
  * replaces the number at `id/<message ID>` with a `RequestRecord`, so the key that prevents a repeat also has the reply.
- * Release 0.3 keeps that key in archives and across continuations.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { decodeItem, encodeItem, type RequestRecord } from "./step-format.ts";

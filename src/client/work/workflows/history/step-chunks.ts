@@ -3,8 +3,8 @@
  *
  *     a reservation ─▶ the chunks ─▶ the step, which has the head as its value and deletes the reservation
  *
- * A reservation tells the next holder which chunks a crash has left. It has the form of a call of another run, for the
- * sake of release 0.4: its workers then load the chunks of an SQL completion, and delete all chunks with the task.
+ * A reservation tells the next holder which chunks a crash has left. It has the form of a call of another run, so that
+ * the chunks are loaded and deleted as a child's are.
  */
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { splitValue } from "../../tasks/state/large-value.ts";

@@ -95,7 +95,7 @@ export const PATHS = {
   checkpoint: "k/checkpoint",
   /** The number of registered cleanup steps. */
   cleanups: "k/cleanups",
-  /** Identifies the last of them. Release 0.3 neither writes nor deletes it. */
+  /** Identifies the last of them. In data of 0.3, it can be absent or stale. */
   lastCleanup: "k/last-cleanup",
   /** Each says that earlier runs have children of a type, and how their IDs begin. They outlast a continuation. */
   allChildren: "k/children/",
@@ -336,8 +336,7 @@ export function idempotencyKey(step: StepIdentity & Pick<Step, "generation">): s
 }
 
 /**
- * Release 0.4 reads, archives and deletes chunks only for a step with a child. The stored form of a `step` with chunks
- * therefore names one, which `decodeItem` removes.
+ * The stored form of a `step` with chunks names a child, which `decodeItem` removes. Keep it: 0.11 reads this form.
  */
 export function withStoredChild(step: Step): Step {
   return step.chunkedIn === undefined ? step : { ...step, child: { type: step.chunkedIn, id: OWN_RESULTS } };

@@ -32,11 +32,10 @@ const SAME: Copy = ["same"];
 
 /**
  * The first output as a `Copy`, followed by the output after a field last changed its type, and the pinned fields.
- * Version 0.3 reads only the first output.
  */
 type Marker = readonly [kind: Copy[0], content?: unknown, retyped?: Copy, pins?: Pins];
 
-/** The paths of the fields that keep their stored values. Versions before 0.5 ignore them. */
+/** The paths of the fields that keep their stored values. */
 interface Pins {
   readonly kept: readonly string[];
   /** The number of the current trial, which pins further paths, or `over` if no trial has followed the history. */
