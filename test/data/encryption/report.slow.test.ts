@@ -30,12 +30,12 @@ scenario("a dependant's copies of outcomes count for the dependency's type", asy
     const report = q.tasks.define("report", () => null, DECRYPTING);
     source.start();
     report.start();
-    const after = await source.submitAll([1, 2_000, 600_000].map((input) => ({ input })));
+    const after = await source.submitAll([1, 200, 2_000, 600_000].map((input) => ({ input })));
     await report.submit(null, { after, delayMs: 1e6 });
     await (await report.submit(null, { after })).result();
     for (const task of after) await task.remove();
   });
-  assert.equal(await against("require-encryption", "task/source"), "plain values: 3");
+  assert.equal(await against("require-encryption", "task/source"), "plain values: 4");
   assert.equal(await against("require-encryption", "task/report"), "plain values: 2");
 });
 

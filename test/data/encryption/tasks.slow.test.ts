@@ -180,6 +180,21 @@ scenario("a new client's refused input never reaches the store", async ({ q, cli
   assert.ok(!sent().includes("SECRET"));
 });
 
+scenario("dependants share a result in its encrypted form", async ({ q, sleep, stored, sent }) => {
+  const result = new Map([["SECRET", new Date(1)]]);
+  const source = q.tasks.define("source", () => result, using("a"));
+  const report = q.tasks.define("report", async (_, task) => (await task.dependencies())[0].result, using("a"));
+  source.start();
+  report.start();
+  const after = [await source.submit(null)];
+  const reports = await report.submitAll([1, 2].map((input) => ({ input, after, delayMs: 10_000 })));
+  await sleep(5_000);
+  assert.ok(await after[0].remove());
+  assert.equal((await stored()).filter(({ key }) => key.startsWith("task/report//results/")).length, 1);
+  for (const each of reports) assert.deepEqual(await each.result(), result);
+  assert.ok(!sent().includes("SECRET"));
+});
+
 /** Each stores one value with the key "b", and reads it again after the sleep. */
 const NEEDS = {
   input: async (input) => input,
@@ -215,6 +230,8 @@ async function suspendWith(kind: string, { q, client, sleep }) {
   if (kind === "message") await handle.send("m", "value");
   await sleep(3_000);
   await worker.drain();
+  // The task then reads its copy of the result.
+  await after[0].remove();
   return { start, handle, paths };
 }
 

@@ -107,6 +107,6 @@ scenario(
     repair();
     await part.remove();
     await report.retry();
-    assert.deepEqual(await report.result(LIMIT), ["failed"]);
+    assert.deepEqual(await report.result(LIMIT), ["unknown"]);
   },
 );

@@ -4,15 +4,26 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { comparison, getOp, prefixRange, putOp, rangeAt, rangeRequest } from "../../../kv/requests.ts";
 import { batchesOf } from "../../storage/bulk.ts";
 import { CHUNK_BYTES } from "../../storage/chunks.ts";
+import { commitShared } from "../../storage/shared-commits.ts";
 import { keysOf } from "../../workflows/history/child-outcome.ts";
 import { generationOf, splitValue } from "../state/large-value.ts";
-import { copiesOf, copyKey, type Dependant, putCopyOp, sourceOf } from "../state/outcome-copy.ts";
-import type { FinishedRecord, TaskReference } from "../state/record.ts";
+import {
+  copiesOf,
+  copyKey,
+  type Dependant,
+  type FinalRecord,
+  putCopyOp,
+  putOnceOp,
+  sourceOf,
+  textToShare,
+  withoutResult,
+} from "../state/outcome-copy.ts";
+import type { TaskReference } from "../state/record.ts";
 import { readSeparate, sightings } from "../store/outcome.ts";
 import { commit } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
-/** The copies in one transaction. A record has a few KiB at most. */
+/** The copies in one write, and the results that one task shares at a time. */
 const COPIES_PER_WRITE = 32;
 /** Bounds the memory for large results. */
 const MAX_RESULTS_IN_FLIGHT = 4;
@@ -24,14 +35,14 @@ export interface BlockedDependant extends Dependant {
 
 export interface FinishedDependency extends TaskReference {
   readonly position: number;
-  readonly record: FinishedRecord;
+  readonly record: FinalRecord;
 }
 
 export class OutcomeCopier {
   readonly #typeContext: TaskTypeContext;
   readonly #onError: (error: unknown) => void;
-  /** The large results that are being copied, by source. */
-  readonly #copying = new Map<ByteString, Promise<void>>();
+  /** The results that are being shared, by source. Each resolves with the record for the copies. */
+  readonly #sharing = new Map<ByteString, Promise<FinalRecord>>();
   readonly #inFlight: Promise<unknown>[] = Array.from({ length: MAX_RESULTS_IN_FLIGHT }, () => Promise.resolve());
 
   /** @param onError gets the errors that no retry would fix. The dependant then reads the dependency itself. */
@@ -47,14 +58,12 @@ export class OutcomeCopier {
     ctx: OperationContext,
   ): Promise<readonly RequestOp[]> {
     const copies = copiesOf(this.#typeContext.keys, task);
-    const results: Promise<void>[] = [];
-    const ops = finished.map((dependency) => {
-      const { position, record } = dependency;
-      const source = sourceOf(dependency, sightings.get(record)?.writtenAt ?? 0);
-      if (record.state === "done" && record.apart === true) results.push(this.#shareResult(source, dependency, ctx));
-      return putCopyOp(copies, position, { source, record });
-    });
-    await Promise.all(results);
+    const prepare = async (dependency: FinishedDependency): Promise<RequestOp> => {
+      const source = sourceOf(dependency, sightings.get(dependency.record)?.writtenAt ?? 0);
+      return putCopyOp(copies, dependency.position, source, await this.#share(source, dependency, ctx));
+    };
+    const ops: RequestOp[] = [];
+    for (const batch of batchesOf(finished, COPIES_PER_WRITE)) ops.push(...(await Promise.all(batch.map(prepare))));
     const batches = [...batchesOf(ops, COPIES_PER_WRITE)];
     const last = batches.pop() ?? [];
     for (const batch of batches) await this.commit(task, batch, ctx);
@@ -68,7 +77,7 @@ export class OutcomeCopier {
     ctx: OperationContext,
   ): Promise<void> {
     const compare = [comparison(this.#typeContext.keys.blocked(id), { modRevision: revision })];
-    if (success.length > 0) await commit(this.#typeContext, [{ compare, success, wakeKeys: [] }], ctx);
+    if (success.length > 0) await this.#commitShared(compare, success, ctx);
   }
 
   /** Returns a test for whether the dependency at a position has a copy of its success. */
@@ -80,26 +89,68 @@ export class OutcomeCopier {
     return (position) => found.has(copyKey(copies, position, "done"));
   }
 
-  #shareResult(source: ByteString, dependency: FinishedDependency, ctx: OperationContext): Promise<void> {
-    let copying = this.#copying.get(source);
-    if (copying !== undefined) return copying;
-    copying = Promise.resolve(this.#inFlight.shift())
-      .then(() => this.#copyResult(source, dependency, ctx))
+  async #commitShared(
+    compare: readonly Compare[],
+    success: readonly RequestOp[],
+    ctx: OperationContext,
+  ): Promise<void> {
+    const request = { compare, success, failure: [] };
+    await ctx.race(commitShared(this.#typeContext.store, { request, wakeKeys: [] }, ctx));
+  }
+
+  /** Stores the result once for all dependants, unless it is small. Returns the record for their copies. */
+  async #share(source: ByteString, dependency: FinishedDependency, ctx: OperationContext): Promise<FinalRecord> {
+    let sharing = this.#sharing.get(source);
+    if (sharing !== undefined) return await sharing;
+    const { record } = dependency;
+    const text = textToShare(record);
+    if (text !== undefined) sharing = this.#shareInline(source, record, text, ctx);
+    else if (record.state === "done" && record.apart === true)
+      sharing = this.#queueLarge(source, dependency, ctx).then(() => record);
+    else return record;
+    this.#sharing.set(source, sharing);
+    return await sharing.finally(() => this.#sharing.delete(source));
+  }
+
+  async #shareInline(
+    source: ByteString,
+    record: FinalRecord,
+    text: ByteString,
+    ctx: OperationContext,
+  ): Promise<FinalRecord> {
+    const put = putOnceOp(this.#typeContext.keys.resultCopies + source, text);
+    try {
+      await this.#commitShared([], [put, this.#markUsedOp(source)], ctx);
+      return withoutResult(record);
+    } catch (error) {
+      // The key names both types and the dependency's ID, so it can exceed PostgreSQL's limit although theirs fit.
+      if (hasCode(error, "REQUEST_TOO_LARGE")) return record;
+      throw error;
+    }
+  }
+
+  /** The time of use keeps the sweeper from deleting a result before an outcome refers to it. */
+  #markUsedOp(source: ByteString): RequestOp {
+    const { store, keys } = this.#typeContext;
+    return putOp(keys.resultCopyUses + source, String(Math.round(store.clock.wallClock())));
+  }
+
+  #queueLarge(source: ByteString, dependency: FinishedDependency, ctx: OperationContext): Promise<void> {
+    const copying = Promise.resolve(this.#inFlight.shift())
+      .then(() => this.#copyLarge(source, dependency, ctx))
       .catch((error: unknown) => {
         if (!hasCode(error, "TASK_UNKNOWN", "REQUEST_TOO_LARGE", "PERMISSION_DENIED")) throw error;
         if (!hasCode(error, "TASK_UNKNOWN")) this.#onError(error);
-      })
-      .finally(() => this.#copying.delete(source));
-    this.#copying.set(source, copying);
+      });
     this.#inFlight.push(copying.catch(() => undefined));
     return copying;
   }
 
-  /** The time of use keeps the sweeper from deleting a result before an outcome refers to it. */
-  async #copyResult(source: ByteString, dependency: FinishedDependency, ctx: OperationContext): Promise<void> {
+  /** Copies a result that is not in its record. */
+  async #copyLarge(source: ByteString, dependency: FinishedDependency, ctx: OperationContext): Promise<void> {
     const { store, keys } = this.#typeContext;
     const [key, used] = [keys.resultCopies + source, keys.resultCopyUses + source];
-    const success = [getOp(key, { keysOnly: true }), putOp(used, String(Math.round(store.clock.wallClock())))];
+    const success = [getOp(key, { keysOnly: true }), this.#markUsedOp(source)];
     const { responses, header } = await ctx.race(store.txn({ compare: [], success, failure: [] }, ctx.callOptions()));
     if (rangeAt(responses, 0).kvs.length > 0) return;
     const { id, record } = dependency;

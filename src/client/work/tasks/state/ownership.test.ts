@@ -8,7 +8,7 @@ const TASKS = join(import.meta.dirname, "..");
 
 /** The files outside `state/` that build writes, with what they write. */
 const OTHER_WRITERS = {
-  "changes/copy-outcomes.ts": "the copies of large results of dependencies",
+  "changes/copy-outcomes.ts": "the shared results of dependencies",
   "changes/remove.ts": "the type's activity, without the error texts of release 0.10",
   "changes/stale-labels.ts": "the deletion of entries of labels that no task has",
   "../workflows/messages/mailbox.ts": "a message in a task's mailbox",

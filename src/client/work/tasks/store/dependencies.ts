@@ -9,8 +9,8 @@
  *     to its next stage (`transitions.ts`)
  *
  * All workers of the task's type monitor a blocked task. The releasing transaction compares g/j/<id>, so only one of them
- * succeeds. The graph therefore makes progress as long as any worker of the type is alive. They also copy each outcome
- * (`../state/outcome-copy.ts`), so that a dependency may expire before its dependant ends.
+ * succeeds. The graph therefore makes progress as long as any worker of the type is alive. They also copy each success
+ * and cancellation (`../state/outcome-copy.ts`), so that a dependency may expire before its dependant ends.
  */
 
 import { ignoringFalsy, invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
@@ -24,7 +24,14 @@ import { getOp } from "../../../kv/requests.ts";
 import { keysOf } from "../../workflows/history/child-outcome.ts";
 import { decodeRecord } from "../state/format.ts";
 import type { TaskKeys } from "../state/keys.ts";
-import { copiesOf, copyKey, type Dependant, decodeCopy, sourceRevision } from "../state/outcome-copy.ts";
+import {
+  copiesOf,
+  copyKey,
+  type Dependant,
+  decodeCopy,
+  type OutcomeCopy,
+  sourceRevision,
+} from "../state/outcome-copy.ts";
 import type { FinishedRecord, TaskRecord, TaskReference } from "../state/record.ts";
 import { libraryText, type StoredText } from "../state/stored-text.ts";
 import {
@@ -45,7 +52,7 @@ export type TaskOutcome = TaskReference &
     | { readonly state: "done"; readonly result: unknown; readonly resultError?: string }
     | { readonly state: "failed"; readonly reason: string }
     | { readonly state: "cancelled" }
-    /** The task is being retried, or it was gone before a worker could copy its outcome. */
+    /** The task is being retried, or it is gone: after a failure, or before a worker could copy its outcome. */
     | { readonly state: "unknown" }
   );
 
@@ -141,15 +148,32 @@ export async function storedOutcomesOf(
     };
     const { live, done, other, revision } = await readNamed(reader.store, reads, ctx);
     const reading = batch.map((task, at) => {
-      // A success is final, so a record that differs is a later task's. A failure may have been retried.
       const kv = live[at]?.kvs[0];
-      const stored = done[at]?.kvs[0] ?? (kv === undefined ? other[at]?.kvs[0] : undefined);
-      const copy = stored && decodeCopy(stored);
+      const copy = copyToRead(kv, done[at]?.kvs[0], other[at]?.kvs[0]);
       return storedOutcome(reader, task, copy?.record ?? (kv && recordOf(kv, revision)), copy?.source, ctx);
     });
     outcomes.push(...(await Promise.all(reading)));
   }
   return outcomes;
+}
+
+/** Returns the copy that takes the place of a dependency's live record, if any. */
+function copyToRead(
+  live: KeyValue | undefined,
+  done: KeyValue | undefined,
+  other: KeyValue | undefined,
+): OutcomeCopy | undefined {
+  if (done === undefined) {
+    const copy = live === undefined && other !== undefined ? decodeCopy(other) : undefined;
+    // A stored failure may have been retried since.
+    return copy?.record.state === "cancelled" ? copy : undefined;
+  }
+  // A success is final, so a record that differs is a later task's.
+  const copy = decodeCopy(done);
+  if (live?.modRevision !== sourceRevision(copy.source)) return copy;
+  // The original saves the read of a shared result, if it holds the result.
+  const original = decodeRecord(live.key, live.value);
+  return original.state === "done" && original.apart !== true ? undefined : copy;
 }
 
 /** @param source set if the record is a copy */

@@ -39,10 +39,9 @@ export interface Sighting {
 
 export const sightings: WeakMap<FinishedRecord, Sighting> = new WeakMap();
 
-/** Call it with each record whose result or errors may be read later. */
+/** Call it with each record whose result or errors may be read or copied later. */
 export function recordSighting(record: TaskRecord, { modRevision }: KeyValue, seenAt: number = modRevision): void {
-  if (record.state === "failed" || (record.state === "done" && record.apart === true))
-    sightings.set(record, { writtenAt: modRevision, seenAt });
+  if (record.state === "failed" || record.state === "done") sightings.set(record, { writtenAt: modRevision, seenAt });
 }
 
 /**

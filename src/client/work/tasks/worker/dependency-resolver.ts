@@ -287,10 +287,11 @@ export class DependencyResolver implements Service {
   }
 }
 
-/** A later outcome of the dependency replaces one that is not copied yet. */
+/** A later outcome of the dependency replaces one that is not copied yet. A failure is not copied: a retry outdates it. */
 function addOutcome(dependency: Dependency, record: FinishedRecord): void {
   const { task, type, id, position } = dependency;
   dependency.hasSucceeded = record.state === "done";
+  if (record.state === "failed") return;
   task.uncopied ??= new Map();
   task.uncopied.set(position, { type, id, position, record });
 }
