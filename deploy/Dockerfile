@@ -1,4 +1,4 @@
-# Build from the root of the checkout: docker build -f deploy/Dockerfile -t quorate:0.11.0 .
+# Build from the root of the checkout: docker build -f deploy/Dockerfile -t quorate:0.12.0 .
 ARG NODE_IMAGE=node:24.21.0-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build

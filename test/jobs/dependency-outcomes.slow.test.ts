@@ -6,7 +6,7 @@ import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts
 import { prefixRange, putOp, rangeRequest } from "../../src/client/kv/requests.ts";
 import { footprintOf } from "../../src/client/session/write-footprint.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
-import { importLatest, LATEST, missingHistory } from "../upgrades/releases.ts";
+import { importRelease, skip } from "../upgrades/stored-by-0.10/release.ts";
 
 const EXPIRED_MS = 90_000;
 const SWEPT_MS = 1_300_000;
@@ -190,10 +190,10 @@ test("a task that a dependency has failed can be retried after the others have e
   assert.deepEqual(await run(handle.result()), ["early", "repaired"]);
 });
 
-const skip = missingHistory(LATEST);
-
-test(`a worker of ${LATEST} runs a task with copies, which a later task with its ID ignores`, { skip }, async () => {
-  const released = await importLatest("./core");
+test("a later task with the same ID ignores the copies that 0.10 has left, and a sweep deletes them", {
+  skip,
+}, async () => {
+  const released = await importRelease();
   const { world, run, start, copies, submit, report } = setUp();
   const worker = start();
   const handle = await report([await submit("first"), await submit("late", { delayMs: 20_000 })], { id: "r" });

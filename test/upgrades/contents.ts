@@ -4,25 +4,30 @@ import type { KeyValue, Quorate } from "../../src/index.ts";
 import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
 import { copiedErrors } from "./scenarios/copied-errors.ts";
-import { dependencyOutcomes } from "./scenarios/dependency-outcomes.ts";
+import { dependencyOutcomes, settledOutcomes } from "./scenarios/dependency-outcomes.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
+import { failedCleanups } from "./scenarios/failed-cleanups.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { kvParticipants } from "./scenarios/kv-participant.ts";
+import { labels } from "./scenarios/labels.ts";
 import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
 import { limitedRetries } from "./scenarios/limited-retries.ts";
 import { marked } from "./scenarios/marked.ts";
 import { partitions } from "./scenarios/partitions.ts";
+import { pausedSchedule } from "./scenarios/paused-schedule.ts";
 import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
+import { sendingTasks } from "./scenarios/sending-tasks.ts";
 import { stableNames } from "./scenarios/stable-names.ts";
 import { endedBackoff } from "./scenarios/step-backoffs.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
+import { stuckSaga } from "./scenarios/stuck-saga.ts";
 import { taskFeatures } from "./scenarios/task-features.ts";
 import { transactions } from "./scenarios/transactions.ts";
 import { typedValues } from "./scenarios/typed-values.ts";
@@ -56,6 +61,12 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...stableNames,
   "typed-values": typedValues,
   "dependency-outcomes": dependencyOutcomes,
+  "settled-outcomes": settledOutcomes,
+  labels,
+  "failed-cleanups": failedCleanups,
+  "sending-tasks": sendingTasks,
+  "paused-schedule": pausedSchedule,
+  "stuck-saga": stuckSaga,
   ...marked,
   ...unmarked,
   ...limitedRetries,

@@ -31,16 +31,16 @@ export class Load implements AsyncDisposable {
   #stepsPerPhase = STEPS_PER_PHASE;
   #pause: Promise<unknown> = Promise.resolve();
 
-  /** Starts one client of each library version, with its options. */
+  /** Starts one client of each library version. */
   static async start(
-    versions: readonly (readonly [Library, object])[],
+    versions: readonly Library[],
     urls: readonly string[],
     stepsPerPhase: number = STEPS_PER_PHASE,
   ): Promise<Load> {
     const load = new Load();
     load.#stepsPerPhase = stepsPerPhase;
-    for (const [index, [version, options]] of versions.entries())
-      await load.#startClient(await version.connect(urls, { ...PATIENT, ...options }), `client${index}`);
+    for (const [index, version] of versions.entries())
+      await load.#startClient(await version.connect(urls, PATIENT), `client${index}`);
     return load;
   }
 

@@ -11,7 +11,7 @@ import { eventually } from "../support/eventually.ts";
 import { FaultProxy } from "../support/fault-proxy.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
-import { importLatest, LATEST, LATEST_CLIENTS, missingHistory } from "./releases.ts";
+import { importLatest, LATEST, missingHistory } from "./releases.ts";
 
 const PATIENT = { ...LIMIT, connectTimeoutMs: 60_000, sessionTtlMs: 120_000 };
 const TASKS_PER_PHASE = 4;
@@ -32,8 +32,8 @@ class Fleet {
     this.#url = url;
   }
 
-  async join(library, options = {}) {
-    const q = await library.connect(this.#url, { ...PATIENT, ...options });
+  async join(library) {
+    const q = await library.connect(this.#url, PATIENT);
     const type = q.tasks.define("order", () => this.runs[this.runs.push(randomUUID()) - 1], { attempts: 10 });
     const instance = { q, worker: type.start({ concurrency: 10 }), finished: 0, isRunning: true, callers: [] };
     const call = async () => {
@@ -135,8 +135,7 @@ describe(`beside clients of ${LATEST}`, { skip: missing(POSTGRES) || missingHist
       repeats = total;
     };
 
-    const old = [];
-    for (const { options } of LATEST_CLIENTS) old.push(await fleet.join(released, options));
+    const old = [await fleet.join(released), await fleet.join(released)];
     const clients = [];
     const version = async () => (await server.query("SELECT version FROM quorate.meta"))[0].version;
     const releasedVersion = await version();

@@ -36,14 +36,10 @@ export const V0_7 = ["80ea05e"] as const;
 export const V0_8 = ["b6b928b"] as const;
 export const V0_9 = ["b14e5d9"] as const;
 export const V0_10 = ["fabe68fa"] as const;
-const RELEASES: readonly string[] = [V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10].flat();
+export const V0_11 = ["f562a48c5"] as const;
+const RELEASES: readonly string[] = [V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11].flat();
 /** The release whose documented programs must run, and whose processes must run beside current ones. */
 export const LATEST: string = RELEASES.at(-1) as string;
-/** The latest release behaves differently with these client options, and both kinds must run beside current clients. */
-export const LATEST_CLIENTS: readonly { readonly title: string; readonly options: { readonly defaults?: "0.8" } }[] = [
-  { title: `${LATEST} without defaults`, options: {} },
-  { title: `${LATEST} with defaults`, options: { defaults: "0.8" } },
-];
 
 /** Returns the releases, oldest first. */
 export function releases(): string[] {

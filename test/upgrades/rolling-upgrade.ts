@@ -4,7 +4,7 @@ import { type TestContext } from "node:test";
 import * as current from "../../src/index.ts";
 import { eventually } from "../support/eventually.ts";
 import { Load } from "./load.ts";
-import { CURRENT, checkOut, importLatest, LATEST, LATEST_CLIENTS } from "./releases.ts";
+import { CURRENT, checkOut, importLatest, LATEST } from "./releases.ts";
 import { Server } from "./server.ts";
 
 const SNAPSHOT_COUNT = 10;
@@ -103,7 +103,7 @@ export async function upgradeUnderLoad(t: TestContext, engine: string, { isLight
   await Promise.all(cluster.servers.map((server) => cluster.start(server, released)));
   const urls = cluster.servers.map(({ url }) => url);
   const old = await importLatest(".");
-  const versions = [...LATEST_CLIENTS.map(({ options }) => [old, options]), [current, {}]];
+  const versions = [old, current];
   await using load = await Load.start(versions, urls, isLight ? LIGHT_STEPS : undefined);
   await load.progress();
   for (const [index, server] of cluster.servers.entries()) {

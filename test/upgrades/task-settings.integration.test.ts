@@ -14,30 +14,24 @@ const OPTIONS = [
   { steps: { recordStart: false, localBackoffMs: 0, retryWithinLimits: false } },
   { steps: { attempts: undefined, recordStart: undefined, localBackoffMs: undefined, retryWithinLimits: undefined } },
   { steps: undefined },
-  { onChangedPath: "hold", stepErrors: "copy", onAmbiguity: "refuse", singleAttemptShutdown: "finish" },
 ];
 
-async function settingsOf(root, clientOptions, typeOptions) {
+async function settingsOf(root) {
   const load = (path) => import(pathToFileURL(`${root}/src/${path}`).href);
   const [{ Quorate }, { MemoryWorld }] = await Promise.all([
     load("core.ts"),
     load("client/connection/testing/memory-world.ts"),
   ]);
   const world = new MemoryWorld(1);
-  const q = new Quorate(world.client().store, clientOptions);
-  for (const [at, options] of OPTIONS.entries())
-    q.tasks.define(`t${at}`, () => null, { ...(options.keepMs ? {} : typeOptions), ...options }).start();
+  const q = new Quorate(world.client().store);
+  for (const [at, options] of OPTIONS.entries()) q.tasks.define(`t${at}`, () => null, options).start();
   await world.advance(3_000);
   const records = await world.runUntil(Promise.all(OPTIONS.map((_, at) => q.kv.get(`task/t${at}//o/settings`))));
   return records.map(({ value }) => value);
 }
 
 test(`workers store the same settings as ${LATEST}`, { skip: missingHistory(LATEST) }, async () => {
-  const released = await settingsOf(
-    checkOut(LATEST, ["src", "package.json"]),
-    { defaults: "0.8" },
-    { keepMsByState: { failed: 14 * 86_400_000 } },
-  );
+  const released = await settingsOf(checkOut(LATEST, ["src", "package.json"]));
   assert.match(released[0], /"onChangedPath":"hold"/);
   assert.deepEqual(await settingsOf(new URL("../..", import.meta.url).pathname), released);
 });

@@ -1,6 +1,6 @@
 /**
  * Takes tasks through every transition on the latest release and on this version, and compares what they store, write for
- * write. The release gets `defaults: "0.8"`, whose values are those of this version.
+ * write.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
@@ -87,7 +87,7 @@ const SCENARIOS = {
 };
 
 /** Returns the transactions of a scenario, each as a sorted list of its writes. */
-async function writesOf(root, scenario, clientOptions) {
+async function writesOf(root, scenario) {
   const load = (path) => import(pathToFileURL(`${root}/src/${path}`).href);
   const [library, { MemoryWorld }] = await Promise.all([
     load("core.ts"),
@@ -95,7 +95,7 @@ async function writesOf(root, scenario, clientOptions) {
   ]);
   const world = new MemoryWorld(1);
   const { store } = world.client();
-  const q = new library.Quorate(store, clientOptions);
+  const q = new library.Quorate(store);
   const revisions = new Map();
   const request = { key: "task/", rangeEnd: "task0", startRevision: 1, prevKv: false, without: [], progress: false };
   void (async () => {
@@ -103,8 +103,6 @@ async function writesOf(root, scenario, clientOptions) {
       for (const { type, kv } of events) {
         // The sessions and wake-ups of workers are not a task's state.
         if (/\/\/(o|u|w|worker|f)\//.test(kv.key)) continue;
-        // The release has no copies of outcomes, and ignores them.
-        if (kv.key.includes("//outcomes/")) continue;
         const write =
           type === "put" ? `put ${kv.key} ${kv.lease === 0n ? "" : "leased "}${kv.value}` : `delete ${kv.key}`;
         revisions.set(kv.modRevision, [...(revisions.get(kv.modRevision) ?? []), write]);
@@ -131,7 +129,7 @@ let checkout;
 for (const [name, scenario] of Object.entries(SCENARIOS)) {
   test(`${name}: the same writes as ${LATEST}`, { skip: missingHistory(LATEST) }, async () => {
     checkout ??= checkOut(LATEST, ["src", "package.json"]);
-    const released = await writesOf(checkout, scenario, { defaults: "0.8" });
+    const released = await writesOf(checkout, scenario);
     assert.ok(released.length >= 10);
     assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), released);
   });

@@ -10,7 +10,7 @@ import { encrypted, encryptionReport } from "../../../src/encryption/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { importLatest, LATEST, missingHistory } from "../../upgrades/releases.ts";
-import { openSchema, until, WAIT } from "./inbox-fixture.ts";
+import { openSchema, WAIT } from "./inbox-fixture.ts";
 
 async function collect(_, task) {
   const received = [];
@@ -198,25 +198,13 @@ describe("a workflow message in a transaction", { skip: missing(POSTGRES), timeo
     assert.equal((await sending.status()).attempts, 2);
   });
 
-  test(`a worker of ${LATEST} leaves the message to a current one`, { skip: missingHistory(LATEST) }, async (t) => {
-    const { q, schema, open, orders, order, transact, submit } = await setUp(t);
+  test(`a worker of ${LATEST} delivers the messages`, { skip: missingHistory(LATEST) }, async (t) => {
+    const { schema, order, transact, submit } = await setUp(t);
     await using old = await (await importLatest("./postgres")).connect(server.connectionString, { schema });
-    const runs = new Set();
-    old.tasks.type("order").work((input, task) => runs.add(task.id) && (input ?? collect(input, task)));
+    old.tasks.type("order").work(collect);
     await submit();
     const sendings = await transact(async (tx) => [await tx.send(order, "m", 1), await tx.send(order, "m", "end")]);
-    await sendings[1].status();
-    // The worker has passed the marker, and still works.
-    assert.equal(await (await orders.submit("later", { id: "later" })).result(WAIT), "later");
-    assert.equal(await q.tasks.type("order/tx.send").count({ state: "blocked" }), 2);
-
-    // A paused worker only delivers, so the released one runs the workflow.
-    await (await open()).tasks
-      .type("order")
-      .work(() => "current")
-      .pause();
     assert.deepEqual(await order.result(WAIT), [1]);
-    assert.deepEqual(runs, new Set(["later", "o"]));
-    await until("both are done", async () => (await q.tasks.type("order/tx.send").counts()).done === 2);
+    for (const sending of sendings) assert.deepEqual(await sending.result(WAIT), { duplicate: false });
   });
 });

@@ -75,10 +75,4 @@ test("the dashboard shows failing steps, also after a released worker has added 
   await table.getByRole("link", { name: "order old" }).click();
   await page.getByText("ship 17").first().waitFor();
   assert.deepEqual(problems, []);
-
-  // Release 0.10 has stored the error's text.
-  const stored = async () => (await q.kv.get("task/order//activity")).value;
-  assert.match(await stored(), /HTTP 503/);
-  await q.tasks.type("order").handle("old").remove();
-  assert.doesNotMatch(await stored(), /HTTP 503/);
 });

@@ -17,6 +17,7 @@ import { Release } from "./release.ts";
 
 const skip = missing(HELM) || missing(KUBE_APISERVER);
 const BACKUP = { backup: { enabled: true } };
+const INSECURE = { ...BACKUP, insecure: true };
 
 const host = new Host();
 let api: ApiServer;
@@ -58,8 +59,7 @@ async function install(chart: string, values: object) {
   const memberPod = async () => (await api.call<V1StatefulSet>("GET", setPath)).spec?.template;
   const backupPod = async () => (await api.call<V1CronJob>("GET", cronPath)).spec?.jobTemplate.spec?.template;
   const sync = async (from: string) => {
-    const chosen = from === CHART ? { ...values, insecure: true } : values;
-    const rendered = (file: string) => run(["template", "quorate", from, `--show-only=templates/${file}`], chosen);
+    const rendered = (file: string) => run(["template", "quorate", from, `--show-only=templates/${file}`], values);
     await apply(setPath, await rendered("statefulset.yaml"));
     const documents = (await rendered("backup.yaml")).split(/^---$/m);
     await apply(cronPath, documents.find((one) => one.includes("kind: CronJob")) ?? "");
@@ -69,7 +69,7 @@ async function install(chart: string, values: object) {
 
 describe("an upgrade of the latest release", { skip: skip || missingHistory(LATEST) }, () => {
   const affinity = { podAntiAffinity: { requiredDuringSchedulingIgnoredDuringExecution: [{ topologyKey: "zone" }] } };
-  for (const values of [BACKUP, { ...BACKUP, tls: TLS, affinity }]) {
+  for (const values of [INSECURE, { ...BACKUP, tls: TLS, affinity }]) {
     it(`changes no pod that has a fixed image and the values ${Object.keys(values).join(", ")}`, async () => {
       const { namespace, run, memberPod, backupPod } = await install(releasedChart(), {
         ...values,
@@ -85,7 +85,7 @@ describe("an upgrade of the latest release", { skip: skip || missingHistory(LATE
   }
 
   it("is accepted from a tool that has adopted the release, and so is its reversal", async () => {
-    const { memberPod, backupPod, sync } = await install(releasedChart(), BACKUP);
+    const { memberPod, backupPod, sync } = await install(releasedChart(), INSECURE);
     const variables = async () =>
       [await memberPod(), await backupPod()].map((pod) =>
         pod?.spec?.containers[0]?.env?.find(({ name }) => name === "QUORATE_ENDPOINTS"),

@@ -27,7 +27,7 @@ async function checkUpgrade(
 
 /** Returns the objects of a chart, as a tool that only renders it gets them. */
 function render(deployer: Namespace, version: Version): Promise<string> {
-  const chosen = { ...SMALL_REQUESTS, clusterState: "existing", ...(version === CURRENT && { insecure: true }) };
+  const chosen = { ...SMALL_REQUESTS, clusterState: "existing", insecure: true };
   const values = deployer.write("rendered.json", JSON.stringify(chosen));
   return deployer.helm("template", "quorate", version.chart, `--values=${values}`);
 }

@@ -127,7 +127,7 @@ export class Namespace {
   /** Installs the release `quorate` with `SMALL_REQUESTS`, and without TLS unless `values` has it. Waits for its pods, and returns Helm's notes. */
   async install(values: object = {}, version = CURRENT): Promise<string> {
     if (version !== CURRENT) await importImage(version);
-    const base = { ...SMALL_REQUESTS, ...(version === CURRENT && !values.tls?.enabled && { insecure: true }) };
+    const base = { ...SMALL_REQUESTS, ...(!values.tls?.enabled && { insecure: true }) };
     const files = [base, values].map((one, at) => this.write(`values-${at}.json`, JSON.stringify(one)));
     const notes = await this.helm("install", "quorate", version.chart, ...files.map((file) => `--values=${file}`));
     await this.rolledOut();

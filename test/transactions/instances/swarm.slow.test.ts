@@ -105,9 +105,7 @@ describe("beside the latest release", { skip: missingHistory(LATEST) }, () => {
 
   for (const side of ["coordinator", "handlers"]) {
     test(`after upgrading only the ${side}, transactions stay whole`, async () => {
-      // It is the coordinator that keeps an overlapped call out of the commit.
-      const tolerated = side === "handlers" ? [OVERLAP] : [];
-      assert.ok((await search({ ...released, [side]: library, tolerated }, first, 10)).committed > 0.2);
+      assert.ok((await search({ ...released, [side]: library }, first, 10)).committed > 0.2);
     });
   }
 });

@@ -14,30 +14,26 @@ import { importLatest, LATEST, missingHistory } from "../releases.ts";
 const secret = "a secret with ü, € and 😀";
 const CALL = { timeoutMs: 30_000 };
 
-for (const atomicCalls of [true, undefined]) {
-  const title = `a sole service of ${LATEST} with atomicCalls: ${atomicCalls} commits no abandoned write`;
-  test(title, { skip: missingHistory(LATEST) }, async (t) => {
-    const old = await importLatest<typeof current>("./core");
-    const open = () => new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
-    await using q = new current.Quorate(open());
-    await using store = new old.Quorate(open());
-    const work = (keys, { path }) => keys.put(path, "paid");
-    const handler = old.participantHandler(old.kvParticipant("bank", store.kv), { secret, atomicCalls, work });
-    t.after(() => handler.close());
-    const fetch = async (url, init) => {
-      const response = await handler(new Request(url, init));
-      return Buffer.from(init.body).includes('"lost"') ? new Response("", { status: 400 }) : response;
-    };
-    const bank = current.httpParticipant("bank", "http://bank", { secret, fetch });
-    const running = q.transaction(async (tx) => {
-      await tx.on(bank).call("kept");
-      await assert.rejects(tx.on(bank).call("lost"));
-    });
-    await (atomicCalls ? running : assert.rejects(running, { code: "TRANSACTION_ABORTED" }));
-    const stored = await Promise.all(["kept", "lost"].map(async (key) => (await store.kv.get(key)) !== null));
-    assert.deepEqual(stored, [atomicCalls === true, false]);
+test(`a sole service of ${LATEST} commits no abandoned write`, { skip: missingHistory(LATEST) }, async (t) => {
+  const old = await importLatest<typeof current>("./core");
+  const open = () => new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
+  await using q = new current.Quorate(open());
+  await using store = new old.Quorate(open());
+  const work = (keys, { path }) => keys.put(path, "paid");
+  const handler = old.participantHandler(old.kvParticipant("bank", store.kv), { secret, work });
+  t.after(() => handler.close());
+  const fetch = async (url, init) => {
+    const response = await handler(new Request(url, init));
+    return Buffer.from(init.body).includes('"lost"') ? new Response("", { status: 400 }) : response;
+  };
+  const bank = current.httpParticipant("bank", "http://bank", { secret, fetch });
+  await q.transaction(async (tx) => {
+    await tx.on(bank).call("kept");
+    await assert.rejects(tx.on(bank).call("lost"));
   });
-}
+  const stored = await Promise.all(["kept", "lost"].map(async (key) => (await store.kv.get(key)) !== null));
+  assert.deepEqual(stored, [true, false]);
+});
 
 for (const side of ["coordinator", "service"]) {
   test(`a ${side} of ${LATEST} commits with a current peer`, { skip: missingHistory(LATEST) }, async (t) => {

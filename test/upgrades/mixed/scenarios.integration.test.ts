@@ -2,18 +2,22 @@
 import { test } from "node:test";
 import * as current from "../../../src/index.ts";
 import { CLIENT, OPTIONS } from "../fixture.ts";
-import { CURRENT, importEntryPoint, importLatest, LATEST, LATEST_CLIENTS, missingHistory } from "../releases.ts";
+import { CURRENT, importEntryPoint, importLatest, LATEST, missingHistory } from "../releases.ts";
 import { copiedErrors } from "../scenarios/copied-errors.ts";
+import { dependencyOutcomes } from "../scenarios/dependency-outcomes.ts";
 import { deploys } from "../scenarios/deploys.ts";
 import { encryption } from "../scenarios/encryption.ts";
+import { failedCleanups } from "../scenarios/failed-cleanups.ts";
 import { failingSteps } from "../scenarios/failing-steps.ts";
 import { keptSteps } from "../scenarios/kept-steps.ts";
 import { kvParticipants } from "../scenarios/kv-participant.ts";
+import { labels } from "../scenarios/labels.ts";
 import { largeSteps } from "../scenarios/large-steps.ts";
 import { lateOutcome } from "../scenarios/late-outcomes.ts";
 import { limitedRetries } from "../scenarios/limited-retries.ts";
 import { marked } from "../scenarios/marked.ts";
 import { partitions } from "../scenarios/partitions.ts";
+import { pausedSchedule } from "../scenarios/paused-schedule.ts";
 import { replicaHints } from "../scenarios/replica-hints.ts";
 import { replicas } from "../scenarios/replicas.ts";
 import { requests } from "../scenarios/requests.ts";
@@ -21,6 +25,8 @@ import { rewinds } from "../scenarios/rewinds.ts";
 import { stableNames } from "../scenarios/stable-names.ts";
 import { endedBackoff } from "../scenarios/step-backoffs.ts";
 import { stepRecords } from "../scenarios/step-records.ts";
+import { stuckSaga } from "../scenarios/stuck-saga.ts";
+import { typedValues } from "../scenarios/typed-values.ts";
 import { uniqueKeys } from "../scenarios/unique-keys.ts";
 import { workOptions } from "../scenarios/work-options.ts";
 import { Server } from "../server.ts";
@@ -38,38 +44,42 @@ const SCENARIOS = Object.entries({
   ...limitedRetries,
   ...kvParticipants,
   copiedErrors,
+  dependencyOutcomes,
   endedBackoff,
+  failedCleanups,
   failingSteps,
   keptSteps,
+  labels,
   largeSteps,
   lateOutcome,
   partitions,
+  pausedSchedule,
   replicas,
   replicaHints,
+  stuckSaga,
+  typedValues,
   uniqueKeys,
 });
 
-for (const { title, options } of LATEST_CLIENTS) {
-  test(`${title} takes over`, { ...OPTIONS, skip: missingHistory(LATEST) }, async (t) => {
-    const released = await importLatest(".");
-    await using server = await Server.create();
-    await server.start(CURRENT);
-    const takeOver = async (name, scenario) => {
-      const writer = await current.connect(server.url, { sessionTtlMs: 10_000 });
-      const saved = await scenario
-        .write({ api: current, load: (subpath) => importEntryPoint(CURRENT, subpath), q: writer, name })
-        .finally(() => writer.store.close());
-      await using q = await released.connect(server.url, { ...CLIENT, ...options });
-      await scenario.resume({
-        api: released,
-        load: importLatest,
-        q,
-        name,
-        saved,
-        hasLeases: true,
-        hasSessions: true,
-      });
-    };
-    await Promise.all(SCENARIOS.map(([name, scenario]) => t.test(name, () => takeOver(name, scenario))));
-  });
-}
+test(`${LATEST} takes over`, { ...OPTIONS, skip: missingHistory(LATEST) }, async (t) => {
+  const released = await importLatest(".");
+  await using server = await Server.create();
+  await server.start(CURRENT);
+  const takeOver = async (name, scenario) => {
+    const writer = await current.connect(server.url, { sessionTtlMs: 10_000 });
+    const saved = await scenario
+      .write({ api: current, load: (subpath) => importEntryPoint(CURRENT, subpath), q: writer, name })
+      .finally(() => writer.store.close());
+    await using q = await released.connect(server.url, CLIENT);
+    await scenario.resume({
+      api: released,
+      load: importLatest,
+      q,
+      name,
+      saved,
+      hasLeases: true,
+      hasSessions: true,
+    });
+  };
+  await Promise.all(SCENARIOS.map(([name, scenario]) => t.test(name, () => takeOver(name, scenario))));
+});

@@ -4,20 +4,19 @@ import { describe, test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../../src/core.ts";
-import { importLatest, LATEST, LATEST_CLIENTS, missingHistory } from "../releases.ts";
+import { importLatest, LATEST, missingHistory } from "../releases.ts";
 
 const IDS = ["backoff", "keyed", "keyed backoff", "killed", "parent", "receiving", "sleeping", "snoozed", "delayed"];
 
 /** Leaves a workflow in each stage, and kills their worker. */
-async function setUp(clientOptions, first, second) {
+async function setUp(first, second) {
   const world = new MemoryWorld();
   const run = (promise) => world.runUntil(promise);
   const options = { retry: { baseMs: 20_000 }, perKey: { concurrency: 1 }, codec: structured() };
   const steps = [];
-  const optionsOf = (library) => (library === current ? {} : clientOptions);
   const startWorkers = (library) => {
     const { store, process } = world.client();
-    const q = new library.Quorate(store, { sessionTtlMs: 4_000, ...optionsOf(library) });
+    const q = new library.Quorate(store, { sessionTtlMs: 4_000 });
     const isFirst = library === first;
     const child = q.tasks.define("child", (_, task) => task.step("only", () => steps.push("child") > 0));
     const handler = async (input, task) => {
@@ -46,7 +45,7 @@ async function setUp(clientOptions, first, second) {
   await world.advance(2_000);
   process.kill();
   await world.advance(5_000);
-  const q = new second.Quorate(world.client().store, optionsOf(second));
+  const q = new second.Quorate(world.client().store);
   const assertClean = async () => {
     await world.advance(3_000);
     const keys = await run(Array.fromAsync(q.kv.range({ prefix: "task/" }), ({ key }) => key));
@@ -58,39 +57,37 @@ async function setUp(clientOptions, first, second) {
   return { run, q, type: q.tasks.type("job", options), steps, startWorkers: () => startWorkers(second), assertClean };
 }
 
-for (const { title, options: clientOptions } of LATEST_CLIENTS) {
-  describe(`tasks beside ${title}`, { skip: missingHistory(LATEST) }, () => {
-    for (const direction of ["released ones take over", "current ones take over"]) {
-      const libraries = async () => {
-        const released = await importLatest("./core");
-        return direction.startsWith("released") ? [current, released] : [released, current];
-      };
+describe(`tasks beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
+  for (const direction of ["released ones take over", "current ones take over"]) {
+    const libraries = async () => {
+      const released = await importLatest("./core");
+      return direction.startsWith("released") ? [current, released] : [released, current];
+    };
 
-      test(`each step runs once when ${direction}`, async () => {
-        const { run, type, steps, startWorkers, assertClean } = await setUp(clientOptions, ...(await libraries()));
-        assert.equal((await run(type.handle("receiving").status())).waitingFor[0].name, "go");
-        await run(type.handle("receiving").send("go"));
-        assert.equal(await run(type.handle("failed").retry()), true);
-        startWorkers();
-        for (const id of ["failed", ...IDS]) assert.equal(await run(type.handle(id).result()), 2n, id);
-        assert.deepEqual([steps.length, new Set(steps)], [IDS.length + 2, new Set(["child", "failed", ...IDS])]);
-        await assertClean();
-      });
-
-      test(`cancellations reach every stage when ${direction}`, async () => {
-        const { run, q, type, assertClean } = await setUp(clientOptions, ...(await libraries()));
-        assert.equal(await run(type.cancelAll()), IDS.length);
-        assert.equal((await run(q.tasks.type("child").counts())).cancelled, 1);
-        await assertClean();
-      });
-    }
-
-    test("a released client gets the whole of a result in chunks", async () => {
-      const world = new MemoryWorld();
-      const old = new (await importLatest("./core")).Quorate(world.client().store);
-      new current.Quorate(world.client().store).tasks.define("job", () => "x".repeat(2_000_000)).start();
-      const task = await world.runUntil(old.tasks.type("job").submit(null));
-      assert.ok((await world.runUntil(task.result())) === "x".repeat(2_000_000));
+    test(`each step runs once when ${direction}`, async () => {
+      const { run, type, steps, startWorkers, assertClean } = await setUp(...(await libraries()));
+      assert.equal((await run(type.handle("receiving").status())).waitingFor[0].name, "go");
+      await run(type.handle("receiving").send("go"));
+      assert.equal(await run(type.handle("failed").retry()), true);
+      startWorkers();
+      for (const id of ["failed", ...IDS]) assert.equal(await run(type.handle(id).result()), 2n, id);
+      assert.deepEqual([steps.length, new Set(steps)], [IDS.length + 2, new Set(["child", "failed", ...IDS])]);
+      await assertClean();
     });
+
+    test(`cancellations reach every stage when ${direction}`, async () => {
+      const { run, q, type, assertClean } = await setUp(...(await libraries()));
+      assert.equal(await run(type.cancelAll()), IDS.length);
+      assert.equal((await run(q.tasks.type("child").counts())).cancelled, 1);
+      await assertClean();
+    });
+  }
+
+  test("a released client gets the whole of a result in chunks", async () => {
+    const world = new MemoryWorld();
+    const old = new (await importLatest("./core")).Quorate(world.client().store);
+    new current.Quorate(world.client().store).tasks.define("job", () => "x".repeat(2_000_000)).start();
+    const task = await world.runUntil(old.tasks.type("job").submit(null));
+    assert.ok((await world.runUntil(task.result())) === "x".repeat(2_000_000));
   });
-}
+});

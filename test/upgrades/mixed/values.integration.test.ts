@@ -1,7 +1,6 @@
-/** Processes of the latest release read the JSON of values with types, and cannot leave an outdated note. */
+/** Processes of the latest release and current ones read the types of each other's values. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { z } from "zod";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../../src/core.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
@@ -21,7 +20,7 @@ async function setUp(t, isEncrypted = false) {
     released,
     run: (promise) => world.runUntil(promise),
     q: new current.Quorate(world.client().store),
-    old: new released.Quorate(world.client().store, { defaults: "0.8" }),
+    old: new released.Quorate(world.client().store),
     options: isEncrypted ? { codec: encrypted({ keys }) } : {},
     oldOptions: isEncrypted ? { codec: encryption.encrypted({ keys }) } : {},
   };
@@ -29,7 +28,7 @@ async function setUp(t, isEncrypted = false) {
 
 describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
   for (const isEncrypted of [false, true]) {
-    test(`its worker and its client get a date's string${isEncrypted ? ", with encryption" : ""}`, async (t) => {
+    test(`its worker and its client get a date${isEncrypted ? ", with encryption" : ""}`, async (t) => {
       const { world, run, q, old, options, oldOptions } = await setUp(t, isEncrypted);
       const handler = async (input, task) => {
         const step = await task.step("step", () => TYPED);
@@ -43,13 +42,13 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
       const [first, second] = [await run(type.submit(TYPED)), await run(type.submit(TYPED))];
       await world.advance(60_000);
       await run(first.send("m", TYPED));
-      const plain = { input: PLAIN, step: PLAIN, state: PLAIN, message: PLAIN };
-      assert.deepEqual(await run(first.result()), { input: TYPED, step: TYPED, state: TYPED, message: TYPED });
-      assert.deepEqual(await run(oldType.handle(first.id).result()), plain);
+      const typed = { input: TYPED, step: TYPED, state: TYPED, message: TYPED };
+      assert.deepEqual(await run(first.result()), typed);
+      assert.deepEqual(await run(oldType.handle(first.id).result()), typed);
       await run(worker.drain());
       oldType.start();
       await run(second.send("m", TYPED));
-      assert.deepEqual(await run(second.result()), plain);
+      assert.deepEqual(await run(second.result()), typed);
     });
   }
 
@@ -64,26 +63,6 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
     assert.deepEqual((await run(task.status({ details: true }))).input, { ...PLAIN, n: 2 });
   });
 
-  test("a message that it has received keeps its value, and its null is no timeout", async (t) => {
-    const { world, run, q, old } = await setUp(t);
-    const handler = async (_, task) => [
-      await task.receive("m"),
-      await task.receive("m"),
-      await task.receive("go", { timeoutMs: 1e9 }),
-    ];
-    const options = { messages: { m: z.coerce.number() } };
-    const oldType = old.tasks.define("t", handler, options);
-    const [worker, task] = [oldType.start(), await run(oldType.submit(null))];
-    await run(task.send("m", "1"));
-    await world.advance(60_000);
-    await run(worker.drain());
-    await run(task.send("m", "2"));
-    await run(task.send("go", null));
-    const type = q.tasks.define("t", handler, options);
-    type.start();
-    assert.deepEqual(await run(type.handle(task.id).result()), ["1", 2, undefined]);
-  });
-
   test("its scheduler keeps the types of a schedule's input, but not for another input", async (t) => {
     const { world, run, q, old } = await setUp(t);
     const inputs = [];
@@ -94,7 +73,7 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
     await world.advance(15_000);
     stop.abort();
     await run(scheduling);
-    assert.deepEqual(inputs[0], PLAIN);
+    assert.deepEqual(inputs[0], TYPED);
     assert.deepEqual((await run(q.schedules.list()))[0].input, TYPED);
     const [listed] = await run(old.schedules.list());
     await run(old.schedules.put("s", { ...listed, input: { at: "noon" } }));
@@ -104,6 +83,6 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
   test("it runs a saga with a date", async (t) => {
     const { run, q, old, released } = await setUp(t);
     old.sagas.define("s", released.saga().step("echo", { run: (input) => input }));
-    assert.deepEqual(await run((await run(q.sagas.type("s").start(TYPED))).result()), { echo: PLAIN });
+    assert.deepEqual(await run((await run(q.sagas.type("s").start(TYPED))).result()), { echo: TYPED });
   });
 });

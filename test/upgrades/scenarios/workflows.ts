@@ -12,7 +12,7 @@ const entriesOf = async (stream) => (await collect(stream)).map(({ offset, value
 function streaming(q, name, version) {
   return q.tasks.define(name, async (input, task) => {
     await task.append("out", `${version} outside`);
-    await task.step("first", () => task.append("out", `${version} inside`));
+    await task.step("first", (step) => step.append("out", `${version} inside`));
     await task.publish("stage", version);
     await task.step("log", () => task.log(version));
     if (input === "open") await task.append("out", await task.receive("go"));

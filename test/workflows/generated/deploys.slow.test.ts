@@ -3,8 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { LATEST, missingHistory } from "../../upgrades/releases.ts";
 import { assertRules } from "./assertions.ts";
-import { loadMemoryLibrary } from "./library.ts";
-import { inMemory } from "./memory-cluster.ts";
+import { withReleases } from "./memory-cluster.ts";
 import { violationsOf } from "./rules/index.ts";
 import { runPrograms } from "./runner.ts";
 import { explain } from "./seeds.ts";
@@ -13,16 +12,16 @@ import { deployedVariantOf } from "./variants.ts";
 process.removeAllListeners("warning");
 const skip = missingHistory(LATEST);
 
-test("programs keep the rules beside and after the latest release, with and without defaults", { skip }, async () => {
-  const library = inMemory(await loadMemoryLibrary(), await loadMemoryLibrary(LATEST));
+test("programs keep the rules beside the latest release, and with the unmarked tasks of 0.10", { skip }, async () => {
+  const library = await withReleases();
   const histories = await assertRules(library, 0, 60, "--deploys", deployedVariantOf);
   const replayed = histories.filter(({ faults, results, runs }) => {
     const deployedAt = faults.find(({ kind }) => kind !== "cancel")?.time;
     return results.some(({ time }) => time < deployedAt) && runs.some(({ time }) => time > deployedAt);
   });
   assert.deepEqual(
-    new Set(replayed.map(({ program, mayBeUnmarked }) => `${program.deploys}${mayBeUnmarked ? ", unmarked" : ""}`)),
-    new Set(["release first", "tree first", "release first, unmarked", "tree first, unmarked", "upgrade, unmarked"]),
+    new Set(replayed.map(({ program }) => program.deploys)),
+    new Set(["release first", "tree first", "upgrade"]),
   );
 });
 
@@ -33,7 +32,7 @@ test("an unmarked task that tests a lost part of an error is postponed, which fe
     { kind: "try", label: 0, body, test: "unlisted", recovery: [step(2)], otherwise: [step(3)] },
     { kind: "sleep", label: 4, name: "n4", ms: 1_000 },
   ];
-  const library = inMemory(await loadMemoryLibrary(), await loadMemoryLibrary(LATEST));
+  const library = await withReleases();
   const faults = [{ kind: "drain", atCall: 3, delayMs: 200 }];
   const [history] = await runPrograms(library, [{ script, faults, deploys: "upgrade" }]);
   assert.deepEqual(violationsOf(history), [], explain(history));

@@ -18,7 +18,8 @@ export interface Run {
   readonly time: number;
   readonly scope: string;
   readonly taskId: string;
-  readonly isByRelease?: boolean;
+  /** Whether its worker is of 0.10. */
+  readonly isByOldRelease?: boolean;
   end?: { readonly time: number; readonly by: "return" | "continue" | "throw"; readonly detail: string };
 }
 
@@ -127,7 +128,7 @@ export class History {
   readonly laterAwaits: Event[] = [];
   readonly decisions: Decision[] = [];
   /** The tests of an error that read what its copy cannot have: an unlisted class, or more if the task may be unmarked. */
-  readonly lossyReads: (Event & { readonly isByRelease: boolean })[] = [];
+  readonly lossyReads: (Event & { readonly isByOldRelease: boolean })[] = [];
   readonly errorTests: ErrorTest[] = [];
   readonly holds: Hold[] = [];
   readonly effects: Effect[] = [];
@@ -159,9 +160,9 @@ export class History {
     this.#instructions = new Map(instructionsIn(program.script).map((each) => [each.label, each]));
   }
 
-  /** Whether workers of the latest release run it without `defaults`. */
+  /** Whether a worker of 0.10 begins it. */
   get mayBeUnmarked(): boolean {
-    return this.program.deploys !== undefined && this.program.releaseHasDefaults !== true;
+    return this.program.deploys === "upgrade";
   }
 
   /** Whether a task has been postponed on a changed path. */

@@ -11,8 +11,12 @@ import { CURRENT, checkOut, importEntryPoint } from "../../upgrades/releases.ts"
 /** The part of a test cluster that programs use. */
 export interface Cluster extends Pick<TestCluster, "connect" | "play">, AsyncDisposable {
   program(q: Quorate): { kill(): void };
-  /** The latest release, with clients on the same store. */
-  readonly release?: Pick<Library, "NonRetryableError"> & { connect(options: QuorateOptions): Promise<Quorate> };
+  /** The latest release, and the last one that stores unmarked tasks, with clients on the same store. */
+  readonly releases?: Readonly<Record<"latest" | "unmarked", Release>>;
+}
+
+export interface Release extends Pick<Library, "NonRetryableError"> {
+  connect(options: QuorateOptions): Promise<Quorate>;
 }
 
 export interface Library {

@@ -1,12 +1,11 @@
 /** The command that checks generated programs. `docs/internals/generated-programs.md` describes it. */
 import { parseArgs } from "node:util";
-import { LATEST } from "../../upgrades/releases.ts";
 import { withCleanups } from "./cancellations.ts";
 import { compare, shrunkDifference } from "./compare.ts";
 import { hazardousVariantOf } from "./hazards.ts";
 import type { History } from "./history.ts";
 import { type Library, loadLibrary, loadMemoryLibrary } from "./library.ts";
-import { inMemory } from "./memory-cluster.ts";
+import { inMemory, withReleases } from "./memory-cluster.ts";
 import { type Program, programOf } from "./program.ts";
 import { rewoundProgramOf } from "./rewinds.ts";
 import { check } from "./rules/index.ts";
@@ -59,7 +58,7 @@ function draw(seed: number): Program {
 }
 
 async function load(commit: string | undefined): Promise<Library> {
-  if (flags.deploys) return inMemory(await loadMemoryLibrary(commit), await loadMemoryLibrary(LATEST));
+  if (flags.deploys) return await withReleases(commit);
   return flags.memory ? inMemory(await loadMemoryLibrary(commit)) : await loadLibrary(commit);
 }
 

@@ -1,21 +1,29 @@
 /** Runs generated programs on the store in memory: the real keyspace, without gRPC, consensus and a disk. */
 import type { MemoryClient } from "../../../src/client/connection/testing/memory-world.ts";
 import type { Quorate, QuorateOptions } from "../../../src/index.ts";
-import type { Cluster, Library, MemoryLibrary } from "./library.ts";
+import { LATEST, V0_10 } from "../../upgrades/releases.ts";
+import { type Cluster, type Library, loadMemoryLibrary, type MemoryLibrary, type Release } from "./library.ts";
 
 const MAX_LATENCY_MS = 2;
 
-/** @param release the version for programs with `deploys` */
-export function inMemory(library: MemoryLibrary, release?: MemoryLibrary): Library {
+type Releases = Record<"latest" | "unmarked", MemoryLibrary>;
+
+/** Loads a commit, or by default the working tree, with the releases that programs with `deploys` need. */
+export async function withReleases(commit?: string): Promise<Library> {
+  const releases = { latest: await loadMemoryLibrary(LATEST), unmarked: await loadMemoryLibrary(V0_10[0]) };
+  return inMemory(await loadMemoryLibrary(commit), releases);
+}
+
+export function inMemory(library: MemoryLibrary, releases?: Releases): Library {
   return {
-    testCluster: async ({ seed }) => memoryCluster(library, release, seed),
+    testCluster: async ({ seed }) => memoryCluster(library, releases, seed),
     NonRetryableError: library.core.NonRetryableError,
     clientOptions: library.clientOptions,
     runsAlone: true,
   };
 }
 
-function memoryCluster(library: MemoryLibrary, release: MemoryLibrary | undefined, seed: number | undefined): Cluster {
+function memoryCluster(library: MemoryLibrary, releases: Releases | undefined, seed: number | undefined): Cluster {
   const world = new library.MemoryWorld(seed);
   const clients = new Map<Quorate, MemoryClient>();
   const connect = async ({ core }: MemoryLibrary, options?: QuorateOptions): Promise<Quorate> => {
@@ -25,11 +33,13 @@ function memoryCluster(library: MemoryLibrary, release: MemoryLibrary | undefine
     clients.set(q, client);
     return q;
   };
+  const clientsOf = (release: MemoryLibrary): Release => ({
+    connect: (options) => connect(release, options),
+    NonRetryableError: release.core.NonRetryableError,
+  });
   return {
     connect: (options) => connect(library, options),
-    ...(release && {
-      release: { connect: (options) => connect(release, options), NonRetryableError: release.core.NonRetryableError },
-    }),
+    ...(releases && { releases: { latest: clientsOf(releases.latest), unmarked: clientsOf(releases.unmarked) } }),
     program: (q) => (clients.get(q) as MemoryClient).process,
     play: (promise) => world.runUntil(promise),
     async [Symbol.asyncDispose]() {

@@ -30,7 +30,7 @@ export interface Host {
   history: History;
   readonly errors: Errors;
   readonly type: { readonly name: string };
-  readonly isRelease?: boolean;
+  readonly isOldRelease?: boolean;
   /** How many workers have preceded it. */
   readonly number: number;
   readonly listsEveryClass: boolean;
@@ -60,7 +60,7 @@ export class Probe {
     const number = [...new Set([...siblings, task.id])].indexOf(task.id) + 1;
     const scope = input.site === undefined ? `r${input.round}` : `${input.site}~${number}`;
     const time = history.note(`${scope} RUNS, attempt ${task.attempt}`);
-    this.#run = { scope, taskId: task.id, time, isByRelease: host.isRelease === true };
+    this.#run = { scope, taskId: task.id, time, isByOldRelease: host.isOldRelease === true };
     history.runs.push(this.#run);
     if (history.program.schema) this.decide("input", `fee ${String(input.fee)}`);
   }
@@ -96,15 +96,15 @@ export class Probe {
     const instruction = this.#history.instructionAt(this.position(local));
     const isLossy = instruction && "test" in instruction && LOSSY_TESTS.includes(instruction.test);
     const origin = this.#history.execution(executionIn(error.message));
-    const { isRelease = false, listsEveryClass } = this.#host;
+    const { isOldRelease = false, listsEveryClass } = this.#host;
     const isReplayed = origin !== undefined && origin.run !== this.#run;
     const isUnlisted = isLossy && instruction.test === "unlisted" && origin?.work.error === "unlisted";
-    // The release lacks the class even in the run that throws.
-    const lacksClass = isUnlisted && !listsEveryClass && (isReplayed || isRelease);
+    // Release 0.10 lacks the class even in the run that throws.
+    const lacksClass = isUnlisted && !listsEveryClass && (isReplayed || isOldRelease);
     if (this.#history.mayBeUnmarked ? isLossy && isReplayed : lacksClass)
       this.#history.lossyReads.push({
         ...this.#event(local, "tests a copy"),
-        isByRelease: isRelease,
+        isByOldRelease: isOldRelease,
       });
     const record = origin && this.#recordTest(local, origin, test);
     const isMatch = test(error);

@@ -40,12 +40,10 @@ export interface Program {
   /** Makes the workers of the working tree cache every run that they can, for this long after its replay. */
   readonly cacheMs?: number;
   /**
-   * Which workers are of the latest release: every other one, or with `"upgrade"` only the first, which is also
-   * replaced before a retry.
+   * Every other worker is of the latest release. With `"upgrade"`, the first is of 0.10 instead, which stores an unmarked
+   * task, and is also replaced before a retry.
    */
   readonly deploys?: "release first" | "tree first" | "upgrade";
-  /** Whether those have `defaults: "0.8"`. Without it, the tasks that they begin are unmarked. */
-  readonly releaseHasDefaults?: boolean;
   /** The labels of the top-level instructions that each run under a lock. */
   readonly locked?: readonly number[];
   /** A top-level step that the second worker adds or removes without a guard. Later workers have the advised guard. */

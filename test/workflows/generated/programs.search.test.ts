@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { LATEST, missingHistory } from "../../upgrades/releases.ts";
 import { assertRules, assertUnchanged } from "./assertions.ts";
 import { loadLibrary, loadMemoryLibrary } from "./library.ts";
-import { inMemory } from "./memory-cluster.ts";
+import { inMemory, withReleases } from "./memory-cluster.ts";
 import { deployedVariantOf } from "./variants.ts";
 
 const [START, COUNT] = [50, 400];
@@ -24,6 +24,6 @@ test("1,000 more keep them on the store in memory", async () => {
 });
 
 test("600 keep them beside and after workers of the latest release", { skip: missingHistory(LATEST) }, async () => {
-  const library = inMemory(await loadMemoryLibrary(), await loadMemoryLibrary(LATEST));
+  const library = await withReleases();
   await assertRules(library, 60, 600, "--deploys", deployedVariantOf);
 });

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { LATEST, missingHistory } from "../../upgrades/releases.ts";
 import { assertRules } from "./assertions.ts";
 import { loadMemoryLibrary } from "./library.ts";
-import { inMemory } from "./memory-cluster.ts";
+import { inMemory, withReleases } from "./memory-cluster.ts";
 import { rewoundProgramOf } from "./rewinds.ts";
 import { CONTINUED } from "./runner.ts";
 import { deployedVariantOf, variantOf, withCache } from "./variants.ts";
@@ -23,6 +23,6 @@ test("generated programs continue from the cache, and keep the rules through rew
 });
 
 test("they do so beside workers of the latest release", { skip: missingHistory(LATEST) }, async () => {
-  const library = inMemory(await loadMemoryLibrary(), await loadMemoryLibrary(LATEST));
+  const library = await withReleases();
   await assertContinued(library, "--deploys", deployedVariantOf);
 });

@@ -161,7 +161,7 @@ class ProgramRun {
     return deploys !== undefined && worker % 2 === +(deploys === "tree first");
   }
 
-  /** Without `defaults`, the release can give a retried call the step of another. */
+  /** Release 0.10 can give a retried call the step of another. */
   async #finishUpgrade(): Promise<void> {
     if (this.#program.deploys !== "upgrade") return;
     this.#injecting = this.#injecting.then(
@@ -172,13 +172,12 @@ class ProgramRun {
 
   async #startWorker(): Promise<TaskType<Input, string>> {
     const { cluster, library, plant, eagerStart } = this.#shared;
-    const { attempts = 1, schema, hasRate, releaseHasDefaults, cacheMs } = this.#program;
-    const release = this.#isRelease(this.#workers.length) ? (cluster.release ?? assert.fail(NO_RELEASE)) : undefined;
+    const { attempts = 1, schema, hasRate, deploys, cacheMs } = this.#program;
+    const releases = this.#isRelease(this.#workers.length) ? (cluster.releases ?? assert.fail(NO_RELEASE)) : undefined;
+    const release = releases?.[deploys === "upgrade" ? "unmarked" : "latest"];
     const logger = loggerFor(this.#history);
     const options = { sessionTtlMs: SESSION_TTL_MS, logger };
-    const q = await (release
-      ? release.connect({ ...options, ...(releaseHasDefaults && { defaults: "0.8" }) })
-      : cluster.connect({ ...options, ...library.clientOptions }));
+    const q = await (release ? release.connect(options) : cluster.connect({ ...options, ...library.clientOptions }));
     if (cacheMs !== undefined) limitRunCache(q.store, { ...DEFAULT_LIMITS, minSteps: 1, maxAgeMs: cacheMs });
     if (this.#program.deploys) this.#history.note(`WORKER of the ${release ? "release" : "tree"}`);
     // In the test cluster of 0.5 and earlier, the clock of a late client is behind, which would move its timeouts.
@@ -216,7 +215,7 @@ class ProgramRun {
       history: this.#history,
       errors,
       type,
-      isRelease: release !== undefined,
+      isOldRelease: release !== undefined && deploys === "upgrade",
       number: this.#workers.length,
       listsEveryClass: this.#listsEveryClass,
       lock: (name) => q.lock(name),

@@ -13,7 +13,6 @@ const REQUIRED = new Set([
   "count",
   "atCall",
   "deploys",
-  "releaseHasDefaults",
   "isExplicit",
 ]);
 

@@ -25,15 +25,12 @@ export function withCache(seed: number, program: Program): Program {
   return { ...program, cacheMs: seed % 3 === 0 ? 200 : 60_000 };
 }
 
-/** Adds two deploys, with workers of the latest release. In two of three seeds, those lack `defaults`. */
+/** Adds two deploys, with workers of the latest release. In every third seed, 0.10 begins the task instead. */
 export function deployedVariantOf(seed: number, draw: Draw = programOf): Program {
   const random = new SeededRandom(seed + 2 ** 29);
   const deploys = random.bernoulli(0.5) ? "release first" : "tree first";
-  let program: Program;
-  if (seed % 3 === 0) program = { ...variantOf(seed, draw), deploys, releaseHasDefaults: true };
-  // Without `defaults`, the release is right only for explicit programs.
-  else if (seed % 3 === 1) program = { ...explicit(draw(2 * seed)), deploys };
-  else program = { ...withoutWrongGuesses(draw(seed)), deploys: "upgrade" };
+  const program: Program =
+    seed % 3 === 2 ? { ...withoutWrongGuesses(draw(seed)), deploys: "upgrade" } : { ...variantOf(seed, draw), deploys };
   const deploy = (): Fault => ({
     kind: pick(random, ["drain", "drain", "kill"]),
     atCall: 1 + random.below(Math.ceil(instructionsIn(program.script).length * 0.7)),
@@ -42,7 +39,7 @@ export function deployedVariantOf(seed: number, draw: Draw = programOf): Program
   return { ...program, faults: [...(program.faults ?? []), deploy(), deploy()] };
 }
 
-/** Without `defaults`, the release can give an effect through a limiter to the wrong step. */
+/** Release 0.10 can give an effect through a limiter to the wrong step. */
 function withoutWrongGuesses(program: Program): Program {
   for (const each of instructionsIn(program.script)) {
     if (each.kind === "step" && each.isImplicit) Reflect.deleteProperty(each, "limiter");

@@ -78,8 +78,8 @@ export function* cleanups(history: History): Findings {
     const late = history.ofKind(executions, "step").find(({ time }) => time > (ran[0]?.time ?? Infinity));
     if (late) yield broken("a step started during the cleanup", late.id);
     const last = history.runs.findLast(({ taskId }) => taskId === id);
-    // The release drops a cleanup that fails, snoozes or follows a refusal.
-    const lost = last?.isByRelease ? tolerated : broken;
+    // Release 0.10 drops a cleanup that fails, snoozes or follows a refusal.
+    const lost = last?.isByOldRelease ? tolerated : broken;
     const registered = history.ofKind(history.calls, "onCancel").filter(({ run }) => run.scope === last?.scope);
     for (const call of last?.end?.by === "continue" ? [] : registered) {
       // After a retry, the handler may not get to that call again.

@@ -32,7 +32,7 @@ export const RULES: Record<string, (history: History) => Findings> = {
 /** Returns the findings of all rules. Each `kind` begins with the name of its rule. */
 export function check(history: History): Finding[] {
   // It may then take another branch, which no later worker can repair.
-  const guess = history.lossyReads.find(({ isByRelease }) => isByRelease);
+  const guess = history.lossyReads.find(({ isByOldRelease }) => isByOldRelease);
   if (guess) return [tolerated("not checked: the release tested what an error's copy has lost", guess.at)];
   // Its calls are those of a handler that follows its history.
   const shared = sameNameInBothBranches(history);

@@ -10,7 +10,7 @@ export function* snoozes({ decisions, runs, executions }: History): Findings {
   for (const [run, text] of [...caught, ...runs.map((each) => [each, each.end?.detail] as const)]) {
     // The combination tests also snooze in the handler itself.
     if (text?.startsWith("snoozed for") && executions.some(({ isSnooze }) => isSnooze))
-      yield run.isByRelease ? tolerated("reached the release's handler", text) : broken("reached the handler", text);
+      yield run.isByOldRelease ? tolerated("reached the release's handler", text) : broken("reached the handler", text);
   }
   for (const [first, next] of successive(executions, ({ key }) => key)) {
     if (first.isSnooze && next.attempt > first.attempt) yield broken("used an attempt", next.id);
@@ -19,8 +19,8 @@ export function* snoozes({ decisions, runs, executions }: History): Findings {
 
 /** A task does not succeed if a step has failed whose `await` the handler has skipped. */
 export function* unhandled(history: History): Findings {
-  // Its workers only warn.
-  if (history.program.deploys !== undefined) return;
+  // Workers of 0.10 only warn.
+  if (history.mayBeUnmarked) return;
   const deferred = instructionsIn(history.program.script).flatMap((each) =>
     each.kind === "later" ? [each.first] : [],
   );
@@ -42,7 +42,7 @@ export function* cancellations(history: History): Findings {
       const hasFailure =
         calls.length > 0 || history.executions.some(({ end, isSnooze }) => !isSnooze && !end?.isSuccess);
       yield (hasFailure ? tolerated : broken)("refused for a failed task", `at ${time}`);
-    } else if (history.program.deploys === undefined) {
+    } else if (!history.mayBeUnmarked) {
       if (state === "failed" && !reason.startsWith(CLEANUP_FAILED)) yield broken("the task stayed failed", reason);
       const hadFailed = history.program.cancelsFailed && history.failures.some((each) => each.time < time);
       const resumed = history

@@ -18,16 +18,16 @@ export function* once(history: History): Findings {
   }
 }
 
-/** The release lets a handler catch a step's snooze, and stores nothing that shows it. */
-function isSnoozeOfRelease({ run, error }: Decision): boolean {
-  return run.isByRelease === true && error?.startsWith("snoozed for") === true;
+/** Release 0.10 lets a handler catch a step's snooze, and stores nothing that shows it. */
+function isSnoozeOfOldRelease({ run, error }: Decision): boolean {
+  return run.isByOldRelease === true && error?.startsWith("snoozed for") === true;
 }
 
 /** A position keeps its key, its child and its result, and shares none of them. */
 export function* identity(history: History): Findings {
   const { results, executions, runs, calls } = history;
   // The steps of that catch block have then taken the numbers of later ones.
-  const caught = history.decisions.find((each) => isSnoozeOfRelease(each) && history.isFollowed(each));
+  const caught = history.decisions.find((each) => isSnoozeOfOldRelease(each) && history.isFollowed(each));
   if (caught) return yield tolerated("not checked: the release continued after a snooze", caught.at);
   for (const result of history.ofKind(results, "step", "call", "spawn", "race")) {
     const { at, value } = result;
@@ -78,7 +78,7 @@ export function* decisions(history: History): Findings {
     const hasConsequence = history.isFollowed(next) || history.hasCommitted(next.run);
     // The calls of a run that has ended reject, and a handler may catch that.
     if (next.error !== undefined && !isInjected(next.error) && !isOfChild(next.error)) {
-      if (hasConsequence && !isSnoozeOfRelease(next))
+      if (hasConsequence && !isSnoozeOfOldRelease(next))
         yield broken("the handler continued after an error of the library", `${next.at}: ${next.error}`);
       continue;
     }

@@ -1,9 +1,9 @@
-/** Workflows that the latest release has stored under a lock, after an unlisted class or after an unguarded deploy finish. */
+/** Workflows that release 0.10 has stored under a lock, after an unlisted class or after an unguarded deploy finish. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../../src/core.ts";
-import { importLatest, LATEST, LATEST_CLIENTS, missingHistory } from "../releases.ts";
+import { CLIENTS, importRelease, skip } from "./release.ts";
 
 process.removeAllListeners("warning");
 
@@ -11,7 +11,7 @@ class Declined extends Error {}
 
 /** `deploy` replaces the worker, and lets it run for a while. */
 async function setUp(clientOptions) {
-  const released = await importLatest("./core");
+  const released = await importRelease();
   const world = new MemoryWorld();
   const run = (promise) => world.runUntil(promise);
   const client = new current.Quorate(world.client().store);
@@ -34,8 +34,8 @@ async function setUp(clientOptions) {
   return { world, run, client, deploy, submit, finish };
 }
 
-for (const { title, options: clientOptions } of LATEST_CLIENTS) {
-  describe(`stored by ${title}`, { skip: missingHistory(LATEST) }, () => {
+for (const { title, options: clientOptions } of CLIENTS) {
+  describe(`stored by ${title}`, { skip }, () => {
     for (const [form, holding] of Object.entries({
       "run()": (lock, use) => lock.run(use),
       async "acquire()"(lock, use) {

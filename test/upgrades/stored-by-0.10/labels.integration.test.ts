@@ -1,15 +1,14 @@
-/** The latest release does not know labels. What its workers and clients leave in the index must not match, or stay. */
+/** Release 0.10 does not know labels. What its workers and clients have left in the index must not match, or stay. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ALL, HOUR, ignore, labelled } from "../jobs/management/labels-support.ts";
-import { importLatest, LATEST, missingHistory } from "./releases.ts";
+import { ALL, HOUR, ignore, labelled } from "../../jobs/management/labels-support.ts";
+import { importRelease, skip } from "./release.ts";
 
-const skip = missingHistory(LATEST);
 const ann = { tenant: "t", customer: "ann" };
 
 async function besideRelease() {
   const fixture = labelled();
-  const { Quorate } = await importLatest("./core");
+  const { Quorate } = await importRelease();
   return { ...fixture, old: new Quorate(fixture.world.client().store).tasks };
 }
 
