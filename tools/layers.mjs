@@ -74,7 +74,7 @@ export const TASK_FOLDERS = [
 ];
 
 /** The same for `client/work/queue`. */
-export const QUEUE_FOLDERS = [["store"], ["fleet"], ["claims"], ["delivery"], ["handoff"], ["send"]];
+export const QUEUE_FOLDERS = [["store"], ["fleet"], ["claims"], ["delivery"], ["eager"], ["send"]];
 
 /** The package's entry points, which are above all layers. The other files directly in src/ are layer 0 and pure. */
 export const ENTRY_POINTS = ["index.ts", "core.ts"];

@@ -24,7 +24,7 @@ async function assertStarts(t, fleet, count, withinMs) {
   assert.ok(Math.max(...waits) <= withinMs, waits.join());
 }
 
-/** Submits a short task to each partition, too slowly for direct handoffs. */
+/** Submits a short task to each partition. */
 async function visitPartitions(fleet, gapMs = 260) {
   for (let n = 0; n < 16; n++) await Promise.all([fleet.submit({}, 1), fleet.advance(gapMs)]);
 }

@@ -21,7 +21,7 @@ for (const [name, ending] of Object.entries(ENDINGS)) {
 }
 
 for (const [name, options, backlog] of [
-  ["a handoff", {}, 0],
+  ["a wake-up", {}, 0],
   ["an eager start", { eagerStart: true }, 0],
   ["a prefetch", { concurrency: 2 }, 10],
 ] as const) {

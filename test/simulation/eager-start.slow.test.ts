@@ -1,6 +1,6 @@
 /** Tests eager starts on simulated clusters, with seeds whose clients submit bursts of tasks. */
 import { test } from "node:test";
-import { EAGER_CASE_COUNTERS } from "../../src/simulator/cluster/work/handoffs.ts";
+import { EAGER_CASE_COUNTERS } from "../../src/simulator/cluster/work/eager-starts.ts";
 import { assertReached, simulate } from "./simulate.ts";
 
 test("no task is lost or repeated if eager starts are concurrent, have priorities and meet a backlog", () => {

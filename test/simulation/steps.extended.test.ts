@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { SCENARIOS } from "../../src/simulator/cluster/plan/steps-plan.ts";
 import { runPlan } from "../../src/simulator/cluster/run-seed.ts";
-import { EAGER_START_COUNTER } from "../../src/simulator/cluster/work/handoffs.ts";
+import { EAGER_START_COUNTER } from "../../src/simulator/cluster/work/eager-starts.ts";
 import { planOf } from "./mutation/fault-profiles.ts";
 import { assertReached, simulate } from "./simulate.ts";
 

@@ -95,8 +95,6 @@ export interface WatchRequest {
   readonly without: readonly WatchEvent["type"][];
   /** If true, the watch also delivers empty batches as progress notifications. */
   readonly progress: boolean;
-  /** @internal If true, the store may deliver events up to a second late, if that saves work. */
-  readonly toleratesDelay?: boolean;
   /** @internal Selects the events that may overtake earlier ones, if that saves work. Each still comes once. */
   readonly acceptsEarly?: (event: WatchEvent) => boolean;
 }
@@ -265,8 +263,6 @@ export interface DatabaseServer {
   status(options?: CallOptions): Promise<DatabaseStatus>;
   /** Returns null unless the store routes its notifications. */
   readonly subscribe?: (subscriber: Subscriber) => Subscription | null;
-  /** Whether notifications carry the events that subscribers and `acceptsEarly` ask for. */
-  readonly carriesEvents?: () => boolean;
 }
 
 /**

@@ -133,7 +133,6 @@ export class TxnBatcher {
   readonly #prefix: ByteString;
   readonly #slots: number[];
   #pending: PendingWrite[] = [];
-  #writesInFlight = 0;
   #bytesInFlight = 0;
   readonly #pacer: Pacer;
   readonly #scheduled = { afterEvent: false, soon: false };
@@ -154,10 +153,6 @@ export class TxnBatcher {
 
   get writesWaiting(): number {
     return this.#pending.length;
-  }
-
-  get writesInFlight(): number {
-    return this.#writesInFlight;
   }
 
   /**
@@ -240,10 +235,8 @@ export class TxnBatcher {
       if (batch.length === 0) return void this.#slots.push(slot);
       const bytes = batch.reduce((sum, pending) => sum + pending.bytes, 0);
       this.#bytesInFlight += bytes;
-      this.#writesInFlight += batch.length;
       const inTrace = batch[0]?.inTrace ?? outsideTrace;
       void inTrace(() => this.#run(batch, slot)).finally(() => {
-        this.#writesInFlight -= batch.length;
         this.#bytesInFlight -= bytes;
         this.#pacer.responded(clock.now(), request);
         this.#slots.push(slot);

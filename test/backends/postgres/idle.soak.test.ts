@@ -90,7 +90,6 @@ describe("idle PostgreSQL clients", { skip: missingPostgres("pgbouncer"), concur
     const { q, schema, statements, untilBackends } = await observed(t, { idleTimeoutMs: 1_000 });
     const type = q.tasks.type("mail");
     for (const _ of ["after connecting", "after resuming"]) {
-      // Enough for the handoff watch.
       for (let n = 0; n < 10; n++) await type.submit(n);
       await q.topic("news").publish("a");
       await untilBackends(0);

@@ -1,7 +1,7 @@
 /** Checks what keeps the cost of a request independent of the backlog and of the number of clients. */
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
-import { after, before, describe, mock, test } from "node:test";
+import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { comparison, prefixRange, putRequest, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { getOverview } from "../../../src/dashboard/routes/overview.ts";
@@ -141,30 +141,6 @@ describe("PostgreSQL with a large backlog", { skip: missing(POSTGRES) }, () => {
     await assert.rejects(q.queue("orders", { maxLength: 10 }).send("too many"), { code: "QUEUE_FULL" });
   });
 
-  test("a watch that tolerates delay gets the client's own writes without a read for each", async () => {
-    const schema = randomUUID();
-    await using writer = await open(schema);
-    await using q = await connect(server.connectionString, { schema, pollMs: 600_000, connectTimeoutMs: 60_000 });
-    const request = { key: "watched", rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false };
-    const watch = q.store.watch({ ...request, toleratesDelay: true });
-    await watch.ready;
-    const batches = watch[Symbol.asyncIterator]();
-    const nextValue = async () => (await batches.next()).value.events[0].kv.value;
-    // The second event can only come from a notification, so the client is listening.
-    for (const value of ["first", "second"]) {
-      await writer.kv.put("watched", value);
-      assert.equal(await nextValue(), value);
-    }
-
-    const call = mock.method(q.store.database, "call");
-    const values = Array.from({ length: 20 }, (_, n) => `own ${n}`);
-    for (const value of values) await q.kv.put("watched", value);
-    await writer.kv.put("watched", "last");
-    for (const value of [...values, "last"]) assert.equal(await nextValue(), value);
-    const reads = call.mock.calls.filter(({ arguments: [statement] }) => statement.name === "changes").length;
-    assert.ok(reads >= 1 && reads <= 4, `the client read the log ${reads} times`);
-  });
-
   test("a client listens for notifications only while a watch needs them", async () => {
     const schema = randomUUID();
     await using writer = await open(schema);
@@ -178,9 +154,10 @@ describe("PostgreSQL with a large backlog", { skip: missing(POSTGRES) }, () => {
       for (let n = 0; n < 100; n++) await writer.kv.put("elsewhere", "");
     };
     const request = { key: "watched", rangeEnd: "", startRevision: 0, prevKv: false, without: [], progress: false };
-    const tolerant = q.store.watch({ ...request, toleratesDelay: true });
-    await tolerant.ready;
+    const stop = new AbortController();
+    await q.store.watch(request, { signal: stop.signal }).ready;
     await untilListening();
+    stop.abort();
     await eventually(
       "it stops listening",
       async () => {
@@ -190,11 +167,8 @@ describe("PostgreSQL with a large backlog", { skip: missing(POSTGRES) }, () => {
       WITHIN,
     );
 
-    const { revision } = await writer.kv.put("watched", "");
-    assert.equal((await tolerant[Symbol.asyncIterator]().next()).value.revision, revision);
-    await untilListening();
-
     await q.store.watch(request).ready;
+    await untilListening();
     const listening = await listeners();
     await writeElsewhere();
     await writeElsewhere();

@@ -16,7 +16,6 @@ test("requests to another process are notified without new interests", { skip: m
   const program = join(import.meta.dirname, "programs/replying-worker.ts");
   stack.use(spawn(process.execPath, [program, server.connectionString, "quorate"], { stdio: "inherit" }));
   const chat = q.tasks.type("chat");
-  // Submissions in quick succession start a watch of their own, for handoff offers.
   const handles = await Array.fromAsync({ length: 12 }, () => chat.submit(null));
   const converse = async (handle) => {
     for (let turn = 0; turn < 5; turn++) assert.equal(await handle.request("say", turn, LIMIT), turn);

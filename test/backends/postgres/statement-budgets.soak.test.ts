@@ -3,12 +3,11 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { deleteOp, putOp } from "../../../src/client/kv/requests.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Pgbouncer } from "../../support/pgbouncer.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
 import { missingPostgres } from "../../support/postgres-service.ts";
-import { LIMIT, open, take, watchPrefix } from "./clients.ts";
+import { LIMIT, open } from "./clients.ts";
 
 describe("statements on PostgreSQL", { skip: missingPostgres("pgbouncer"), timeout: 600_000 }, () => {
   let server: PostgresServer;
@@ -85,35 +84,6 @@ describe("statements on PostgreSQL", { skip: missingPostgres("pgbouncer"), timeo
     };
     await submit();
     await eventually("tasks flow steadily", isWithinBudget, { withinMs: 120_000 });
-  });
-
-  test("a handoff makes only its recipient read the log, and its deletion only those who watch deletions", async (t) => {
-    const schema = randomUUID();
-    await using writer = await open(server.connectionString, { schema });
-    const write = (op) => writer.store.txn({ compare: [], success: [op, deleteOp("absent")], failure: [] });
-    const watcher = async (key: string, options) => {
-      const q = await open(server.connectionString, { schema, pollMs: 600_000 });
-      t.after(() => q.close());
-      const [watch, sentinel] = [watchPrefix(q, key, options), watchPrefix(q, "sentinel")];
-      await Promise.all([watch.ready, sentinel.ready]);
-      const { mock } = t.mock.method(q.store.database, "call");
-      const reads = () => mock.calls.filter(({ arguments: [{ name }] }) => name === "changes").length;
-      return { batches: watch[Symbol.asyncIterator](), sentinel, reads };
-    };
-    const inbox = "task/mail//f/m/1";
-    const recipient = await watcher(inbox, { rangeEnd: "", without: ["delete"] });
-    const other = await watcher("task/mail//f/m/2", { rangeEnd: "" });
-    const all = await watcher("task/", {});
-    const next = async ({ batches }) => (await batches.next()).value.events[0].type;
-    for (let n = 0; n < 10; n++) {
-      await write(putOp(inbox, "message"));
-      assert.deepEqual([await next(recipient), await next(all)], ["put", "put"]);
-      await write(deleteOp(inbox));
-      assert.equal(await next(all), "delete");
-    }
-    await write(putOp("sentinel", ""));
-    await Promise.all([take(recipient.sentinel, 1), take(other.sentinel, 1)]);
-    assert.ok(recipient.reads() <= 14 && other.reads() <= 4, `${recipient.reads()} and ${other.reads()} reads`);
   });
 
   test("prepared statements outlast the replacement of their procedure", async () => {

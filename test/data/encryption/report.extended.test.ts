@@ -32,8 +32,6 @@ test("the report on PostgreSQL", { skip: missing(POSTGRES) }, async (t) => {
     const { kvs } = await q.store.range(rangeRequest("queue/", { rangeEnd: "u" }));
     let count = 0;
     for (const [at, { key, value }] of kvs.entries()) {
-      // A handoff is a copy of a message.
-      if (key.includes("//f/m/")) continue;
       for (const { index } of value.matchAll(/(?<=^|\n|\$quorate\.text\\?":\\?")quorate\.enc:/g)) {
         const changed = kvs.with(at, { ...kvs[at], value: `${value.slice(0, index)}Q${value.slice(index + 1)}` });
         const page = { kvs: changed.filter((kv) => kv.key.startsWith(key.split("//")[0])), more: false };

@@ -21,7 +21,7 @@ test("a fleet with one slot runs tasks by priority and age, without gaps", async
   assert.ok(starts.at(-1).at - starts[0].at < 40 * 130);
 });
 
-test("handoffs, eager starts and schedules obey the limit", async () => {
+test("eager starts and schedules obey the limit", async () => {
   const { world, run, addWorker, starts, peak } = limitedType(ONE);
   const workers = [addWorker({ eagerStart: true }), addWorker({ eagerStart: true })];
   const [{ q }] = workers;

@@ -82,11 +82,11 @@ class Load extends MemoryWorld {
 }
 
 test("at 100 tasks a second on four workers, a task stays within its budgets", async (t) => {
-  // With this seed, every worker owns a partition. A worker without one makes no offers, and steals instead.
+  // With this seed, every worker owns a partition. A worker without one steals instead.
   const load = new Load(2);
   const workers = [1, 2, 3, 4].map(() => load.worker());
   await load.submit(100);
-  const budgets = { writes: 3.1, reads: 0.2, keysRead: 2, watchResponses: 2.2, timerWakeUps: 1 };
+  const budgets = { writes: 3.1, reads: 2.4, keysRead: 5.7, watchResponses: 4.1, timerWakeUps: 1.7 };
   await load.assertBudgets(t, 400, () => load.submit(400), budgets);
   await load.advance(500);
   assert.equal(workers.flat().length, 500);

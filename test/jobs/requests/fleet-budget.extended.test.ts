@@ -2,7 +2,6 @@
 import { test } from "node:test";
 import { assertFleetBudgets } from "./fleet-budget.ts";
 
-// At a high rate, every producer receives the offers of direct handoffs.
 // At a low one, the jitter of 100 workers' polls exceeds a task's requests, so the budgets leave polls out.
 for (const [producers, perSecond, count, budgets] of [
   [1, 1, 10, { writes: 4.2, scans: 2.3, events: 3.3 }],

@@ -20,7 +20,6 @@ async function fleetOf(count: number, concurrency?: number) {
   return fleet;
 }
 
-/** Submits too slowly for direct handoffs, which have a watch of their own. */
 async function assertStarts(fleet: Fleet, count: number, withinMs: number, runMs = 1) {
   for (let n = 0; n < count; n++) await Promise.all([fleet.submit({}, runMs), fleet.advance(260)]);
   const waits = fleet.starts.splice(0).map(({ waitedMs }) => waitedMs);

@@ -1,5 +1,5 @@
 /** Fault profiles in which one optimization is always active, with the faults that expose bugs in it. */
-import { withEagerStarts, withHandoffs, withWork } from "../../../src/simulator/cluster/plan/draw-work.ts";
+import { withEagerStarts, withWork } from "../../../src/simulator/cluster/plan/draw-work.ts";
 import { type FaultProfile, QUIET } from "./fault-profile.ts";
 
 export type FastPathProfileName =
@@ -9,8 +9,7 @@ export type FastPathProfileName =
   | "paced watches"
   | "delayed commits"
   | "eager starts"
-  | "batches"
-  | "handoffs";
+  | "batches";
 
 const KIB = 1024;
 const NEVER = 100_000;
@@ -100,22 +99,6 @@ export const fastPathProfiles: Readonly<Record<FastPathProfileName, FaultProfile
       cluster: { ...cluster, watchPaceMsPerWatcher: 20 },
       workload: { ...workload, ...QUIET, clients: 2, thinkMs: 60, watchers: 8 },
     }),
-  },
-
-  /**
-   * Producers steadily send single messages to waiting consumers, whose claims often expire at the visibility timeout.
-   */
-  handoffs: {
-    faults: [],
-    members: [1, 1],
-    forMs: [3_000, 5_000],
-    shape: (plan) => {
-      const { recipes, ...rest } = withWork(plan);
-      if (recipes === null || recipes.work === null) return { ...rest, recipes };
-      const work = { ...recipes.work, visibilityMs: 150, failing: 0.3, attempts: 5 };
-      const faults = recipes.faults.filter((_, at) => at % 4 === 0);
-      return { ...rest, recipes: withHandoffs({ ...recipes, recipes: ["queue"], work, faults }) };
-    },
   },
 
   /** Batch handlers with a backlog, beside single handlers. */

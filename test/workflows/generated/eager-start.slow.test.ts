@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { prefixRange } from "../../../src/client/kv/requests.ts";
-import { eagerStartsIn } from "../../../src/simulator/cluster/work/handoffs.ts";
+import { eagerStartsIn } from "../../../src/simulator/cluster/work/eager-starts.ts";
 import { ROOT_ID } from "./history.ts";
 import { loadMemoryLibrary } from "./library.ts";
 import { inMemory } from "./memory-cluster.ts";

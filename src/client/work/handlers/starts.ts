@@ -71,14 +71,14 @@ export class Starts {
   /** Counts an attempt that has started without a write, if it does not end soon. In a batch, another item may cause the crash. */
   countLater(attempt: Uncounted): void {
     if (this.#buffer.formsBatches) return;
-    if (this.#uncounted.length === 0) this.#countTimer = this.#clock.after(LATE_COUNT_MS, () => this.countNow());
+    if (this.#uncounted.length === 0) this.#countTimer = this.#clock.after(LATE_COUNT_MS, () => this.#countNow());
     // Fast handlers finish hundreds of messages before the timer fires, and each garbage collection would copy them.
     while (this.#uncounted[0]?.held === false) this.#uncounted.shift();
     this.#uncounted.push(attempt);
   }
 
   /** Counts the running attempts that have started without a write. */
-  countNow(): void {
+  #countNow(): void {
     this.#countTimer?.cancel();
     for (const uncounted of this.#uncounted.splice(0)) uncounted.countLate();
   }

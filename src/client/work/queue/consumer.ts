@@ -36,12 +36,12 @@ import { Deliverer, type OnUnreadable } from "./delivery/deliverer.ts";
 import type { Delivery } from "./delivery/delivery.ts";
 import { Dispatcher } from "./delivery/dispatcher.ts";
 import { PrefetchWindow } from "./delivery/prefetch-window.ts";
+import type { EagerConsumer } from "./eager/eager-consumer.ts";
 import { Fetcher } from "./fetcher.ts";
 import { Emptiness } from "./fleet/emptiness.ts";
 import { FleetView } from "./fleet/fleet-view.ts";
 import { Partitions } from "./fleet/partitions.ts";
 import type { Sampler } from "./fleet/sample.ts";
-import type { EagerConsumer } from "./handoff/eager-start.ts";
 import { PauseState } from "./store/pause.ts";
 
 export type { ConsumerOptions, ReceiveOptions };

@@ -2,7 +2,7 @@
  * A queue consumer's fetch loop: decides when to claim, and passes the claims to the dispatcher.
  *
  *     ┌─▶ wait for capacity ─▶ scan and claim (`claims/scanner.ts`) ─▶ dispatch ─▶ promote due messages (`store/promotion.ts`) ─┐
- *     └── if nothing was found: offer a direct handoff (`handoff/inbox.ts`), then sleep until a notification or poll ◀─────┘
+ *     └── if nothing was found: sleep until a notification or poll ◀───────────────────────────────────────────────────────┘
  *
  * While the queue or this consumer is paused, the loop releases the prefetched messages and claims nothing. During an
  * outage, it claims only what its `Throttle` permits.
@@ -27,10 +27,7 @@ import { messageIdOf } from "./store/layout.ts";
 import { promote } from "./store/promotion.ts";
 
 export interface FetcherOptions extends RegistrationOptions {
-  readonly buffer: Pick<
-    ReceiveBuffer<Delivery>,
-    "signal" | "size" | "waitingReceivers" | "hasWaitingReceivers" | "remove" | "setBacklog"
-  >;
+  readonly buffer: Pick<ReceiveBuffer<Delivery>, "signal" | "size" | "waitingReceivers" | "remove" | "setBacklog">;
   readonly dispatcher: Dispatcher;
   readonly pollMs: number;
   /** Called when `isParked` becomes true. */
@@ -53,8 +50,8 @@ export class Fetcher implements ClaimControl {
   #notifications = 0;
   /** Resolves when the claims of the latest scan are dispatched. */
   #scanDispatched: Promise<unknown> | null = null;
-  /** Resolves when all direct handoffs so far are dispatched. */
-  #handoffsDispatched: Promise<void> | null = null;
+  /** Resolves when all eager starts so far are dispatched. */
+  #eagerDispatched: Promise<void> | null = null;
   #concurrency: number | undefined;
   #isRegistryStale = false;
   #isParked = false;
@@ -146,22 +143,9 @@ export class Fetcher implements ClaimControl {
     this.#wakeUp?.();
   }
 
-  /** Like `wake`, after a change in the consumer's capacity. An idle loop has nothing to claim, and only renews its offer. */
+  /** Like `wake`, after a change in the consumer's capacity. An idle loop has nothing to claim. */
   onDemand(): void {
     if (!this.#isIdle || !this.#options.partitions.areClean) this.wake();
-    else this.#offer();
-  }
-
-  #offer(): void {
-    const { buffer, window, partitions, pause } = this.#options;
-    const inbox = this.#registration?.inbox;
-    if (inbox?.wantsToOffer !== true || pause.isPaused || this.#isRegistryStale) return;
-    if (this.#throttle.outage !== undefined) return;
-    // With routed notifications, offers cost more than they save, for tasks and in a large fleet.
-    const { sessions, layout } = this.#options.queue;
-    const isRouted = sessions.store.databaseServer?.carriesEvents?.() === true;
-    if (isRouted && (layout.hasHidden || partitions.roster.isLarge)) return;
-    if (buffer.hasWaitingReceivers && window.claimable() > 0) inbox.offer(partitions.idle());
   }
 
   /** Watches the queue's wake-up keys and pause key until the consumer closes. The watch continues across sessions. */
@@ -175,7 +159,7 @@ export class Fetcher implements ClaimControl {
     using ctx = new OperationContext(this.#clock, { signal: buffer.signal }, session);
     const registration = new Registration(this.#options, session, {
       idle: (reserved) => this.#idleForEagerStart(reserved),
-      accept: (message) => this.#acceptHandoff(message),
+      accept: (message) => this.#acceptEagerStart(message),
     });
     this.#registration = registration;
     this.#isRegistryStale = pause.isLocal || this.#throttle.outage !== undefined;
@@ -212,7 +196,7 @@ export class Fetcher implements ClaimControl {
     const { queue, window, partitions, pause, onParked } = this.#options;
     queue.sharedSlots?.withdraw();
     if (this.#isRegistryStale) {
-      await registration.withdrawOffers();
+      await registration.stopEagerStarts();
       this.#isRegistryStale = false;
       await registration.update(this.#concurrency ?? window.capacity, this.#weight, this.#throttle);
     } else if (pause.isLocal) {
@@ -234,7 +218,7 @@ export class Fetcher implements ClaimControl {
   /** Claims and dispatches messages. Returns null if a limit has intervened, or due messages have become ready. */
   async #claim(registration: Registration, capacity: number, ctx: OperationContext): Promise<ScanResult | null> {
     const { queue, buffer, dispatcher, rotation } = this.#options;
-    const { scanner, limited, inbox, batcher } = registration;
+    const { scanner, limited, batcher } = registration;
     const throttle = this.#throttle;
     const fitting = limited === undefined ? capacity : await limited.fitting(capacity, ctx);
     if (limited !== undefined && fitting === 0) {
@@ -257,7 +241,6 @@ export class Fetcher implements ClaimControl {
     if (result !== NO_SLOT) queue.sharedSlots?.endClaim(result.claimed.length);
     await dispatched;
     if (result.claimed.length > 0) this.#usedThrottle = throttle;
-    inbox?.recordClaims(result.claimed.length);
     if (limited !== undefined && limited.denied.length > 0) {
       for (const { kv } of limited.denied) rotation.recordReleased(messageIdOf(kv.key));
       scanner.rescan();
@@ -277,15 +260,15 @@ export class Fetcher implements ClaimControl {
     return new Promise((resolve) => this.#clock.soon(() => this.#clock.soon(resolve)));
   }
 
-  #acceptHandoff(message: ClaimedMessage): void {
+  #acceptEagerStart(message: ClaimedMessage): void {
     const dispatched = this.#options.dispatcher.dispatch([message]);
-    this.#handoffsDispatched = Promise.all([this.#handoffsDispatched, dispatched]).then(() => this.onDemand());
+    this.#eagerDispatched = Promise.all([this.#eagerDispatched, dispatched]).then(() => this.onDemand());
   }
 
   /** Waits for claims in flight, then returns all buffered messages to the queue without counting an attempt. */
   async releasePrefetched(): Promise<void> {
     await this.#scanDispatched;
-    await this.#handoffsDispatched;
+    await this.#eagerDispatched;
     await this.#releaseBuffered();
   }
 
@@ -305,7 +288,7 @@ export class Fetcher implements ClaimControl {
     // One handler stays free for what a poll may find.
     const kept = partitions.isPolling ? 1 : 0;
     if (buffer.waitingReceivers <= buffer.size + reserved + kept || window.claimable() <= kept) return null;
-    return partitions.idleApartFromPoll(this.#clock.now());
+    return partitions.idle(this.#clock.now());
   }
 
   /**
@@ -318,7 +301,6 @@ export class Fetcher implements ClaimControl {
     this.#watches.onIdle();
     // A consumer that has never been idle would be on duty anyway.
     help.enrol();
-    this.#offer();
     const timer = this.#polling.schedule(nextDue, () => this.wake());
     this.#isIdle = this.#hasCaughtUp = true;
     try {

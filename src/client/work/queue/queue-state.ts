@@ -7,7 +7,7 @@ import { SharedTable } from "../../session/shared-state.ts";
 import type { TtlLeases } from "../../session/ttl-leases.ts";
 import type { HandlerState } from "../handlers/handler-state.ts";
 import type { WaitingSubmissions } from "../storage/debounce.ts";
-import type { EagerConsumer } from "./handoff/eager-start.ts";
+import type { EagerConsumer } from "./eager/eager-consumer.ts";
 import type { Capacity } from "./send/capacity.ts";
 import { newWriter, type SendState, type Writer } from "./send/send-state.ts";
 import type { Layout } from "./store/layout.ts";
@@ -28,7 +28,7 @@ export class QueueState implements SendState {
 
   constructor(store: Store, layout: Layout) {
     this.settings = new StoredSettings(store, layout);
-    this.writer = newWriter(store, layout);
+    this.writer = newWriter(store);
   }
 }
 

@@ -8,12 +8,10 @@ import type { Rotation } from "./claims/rotation.ts";
 import { Scanner } from "./claims/scanner.ts";
 import type { ConsumerParts } from "./delivery/consumer-options.ts";
 import type { PrefetchWindow } from "./delivery/prefetch-window.ts";
+import { EagerConsumer, type EagerConsumerOptions } from "./eager/eager-consumer.ts";
 import type { Partitions } from "./fleet/partitions.ts";
 import { RegistryEntry } from "./fleet/registry-entry.ts";
 import { RosterWriter } from "./fleet/roster-writer.ts";
-import { EagerConsumer } from "./handoff/eager-start.ts";
-import { Inbox } from "./handoff/inbox.ts";
-import { LocalClaims, type LocalClaimsOptions } from "./handoff/local-claims.ts";
 import type { PauseState } from "./store/pause.ts";
 
 export interface RegistrationOptions {
@@ -26,24 +24,21 @@ export interface RegistrationOptions {
   readonly eagerConsumers: Set<EagerConsumer>;
 }
 
-type Receiver = Pick<LocalClaimsOptions, "idle" | "accept">;
+type Receiver = Pick<EagerConsumerOptions, "idle" | "accept">;
 
 export class Registration {
   readonly batcher: TxnBatcher;
   readonly help: RosterWriter;
   readonly limited: LimitedClaims | undefined;
   readonly scanner: Scanner;
-  /** Undefined unless senders may claim for the consumer, by direct handoff or eager start. They check no limit. */
-  readonly inbox: Inbox | undefined;
   readonly #options: RegistrationOptions;
   readonly #receiver: Receiver;
   readonly #consumerId: string;
   #entry: RegistryEntry | undefined;
-  #localClaims: LocalClaims | undefined;
   #eager: EagerConsumer | undefined;
 
   constructor(options: RegistrationOptions, session: Session, receiver: Receiver) {
-    const { queue, partitions, starts } = options;
+    const { queue, partitions } = options;
     const { layout, limit, tickets, sharedSlots } = queue;
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
     const batcher = sharedBatcher(queue.sessions.store, session, layout.writers);
@@ -66,8 +61,6 @@ export class Registration {
       tickets,
       sharedSlots,
     });
-    if ((limit ?? sharedSlots) === undefined && queue.lastAttempt > 1)
-      this.inbox = new Inbox(batcher, layout, consumerId, receiver.accept, starts);
   }
 
   async open(concurrency: number, weight: number): Promise<void> {
@@ -78,14 +71,12 @@ export class Registration {
     this.#onRegistered();
   }
 
-  /** Stops senders from claiming, and waits for their claims in flight. Never rejects. */
-  async withdrawOffers(): Promise<void> {
-    this.#eager?.close();
-    await this.#localClaims?.close();
-    await this.inbox?.withdraw();
+  /** Takes no more eager starts, and waits for those in flight. Never rejects. */
+  async stopEagerStarts(): Promise<void> {
+    await this.#eager?.close();
   }
 
-  /** Call `withdrawOffers` first. */
+  /** Call `stopEagerStarts` first. */
   async update(concurrency: number, weight: number, throttle: Throttle): Promise<void> {
     await this.#entry?.update(concurrency, weight, this.#options.pause.isLocal, throttle);
     this.#onRegistered();
@@ -93,18 +84,19 @@ export class Registration {
 
   /** Never rejects. */
   async close(): Promise<void> {
-    await this.withdrawOffers();
+    await this.stopEagerStarts();
     await Promise.all([this.#entry?.remove(), this.help.leave()]);
   }
 
   #onRegistered(): void {
     const { queue, window, starts, partitions } = this.#options;
-    const { layout, description, isEager, sessions } = queue;
+    const { layout, description, isEager, limit, sharedSlots, lastAttempt, sessions } = queue;
     const revisions = this.#entry?.revisions ?? null;
     partitions.wakeAll(sessions.store.clock.now());
-    if (isEager !== true || this.inbox === undefined || revisions === null) return;
+    // An eager start checks no limit.
+    if (isEager !== true || (limit ?? sharedSlots) !== undefined || lastAttempt <= 1 || revisions === null) return;
     const names = { batcher: this.batcher, layout, description, consumerId: this.#consumerId };
-    this.#localClaims = new LocalClaims({ ...names, ...revisions, ...this.#receiver, window, starts });
-    this.#eager = new EagerConsumer(this.#localClaims, this.#options.eagerConsumers);
+    const options = { ...names, ...revisions, ...this.#receiver, window, starts };
+    this.#eager = new EagerConsumer(options, this.#options.eagerConsumers);
   }
 }

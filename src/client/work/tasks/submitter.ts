@@ -420,10 +420,11 @@ function taskWrites(
   const mayStartEagerly = affinity === undefined && task.record === null && extraOps.success.length === 0;
   return {
     compare: [...compare, ...(extraOps.compare ?? [])],
-    hasOneAttempt: attempts === 1,
-    onEagerStart: mayStartEagerly
-      ? (claim: Claim): void => typeContext.state.completions.localRuns.add(id, claim)
-      : undefined,
+    // A single attempt is counted by a start write, just before its handler.
+    onEagerStart:
+      mayStartEagerly && attempts !== 1
+        ? (claim: Claim): void => typeContext.state.completions.localRuns.add(id, claim)
+        : undefined,
     success: [...success, ...extraOps.success],
     onResponses: extraOps.onResponses,
     ...(messageKey !== undefined && { deferred: { key: messageKey, wakeKeys } }),

@@ -25,8 +25,6 @@ export function withWork(plan: Plan): Plan {
   const pace = { thinkMs: pick(random, [100, 300, 1_000]), holdMs: pick(random, [2, 20, 100, 300]) };
   const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: workNames, maxClients: 3 });
   const recipes = { ...programs, ...pace, work: { ...drawWork(random), batches: plan.seed % 8 === 3 } };
-  const handoffs = new SeededRandom(plan.seed ^ 0x68616e64).bernoulli(0.3);
-  if (handoffs) return withClientProcesses(plan, withHandoffs(recipes));
   if (plan.seed % 8 === 6) return withClientProcesses(plan, withBursts(withEagerStarts(recipes)));
   return withClientProcesses(plan, plan.seed % 4 === 2 ? withEagerStarts(recipes) : recipes);
 }
@@ -86,32 +84,6 @@ function withBursts(plan: RecipePlan): RecipePlan {
   return plan.work === null ? plan : { ...plan, work: { ...plan.work, capacity: 4, burst: 6 } };
 }
 
-/**
- * Adjusts a plan so that direct handoffs occur. A sender hands a message directly to a consumer only if both see a
- * steady flow of small messages and the consumer is waiting.
- */
-export function withHandoffs(plan: RecipePlan): RecipePlan {
-  const { recipes, thinkMs, holdMs, work } = plan;
-  if (work === null) return plan;
-  return {
-    ...plan,
-    recipes: recipes.includes("queue") ? recipes : ["queue", ...recipes.slice(1)],
-    thinkMs: Math.min(thinkMs, 300),
-    holdMs: Math.min(holdMs, 20),
-    work: {
-      ...work,
-      lanes: Math.min(work.lanes, 2),
-      prefetch: Math.max(work.prefetch, 3),
-      sharedIds: Math.min(work.sharedIds, 0.3),
-      ballast: Math.min(work.ballast, 100),
-      // With these short times, a consumer is often closed while its handoff offer is open.
-      receiveMs: 25,
-      consumerLifeMs: 2_000,
-      steadyFlow: { chance: 0.8, pauseMs: 100 },
-    },
-  };
-}
-
 function drawWork(random: SeededRandom): Omit<WorkPlan, "batches"> {
   return {
     lanes: pick(random, [1, 2, 4]),
@@ -127,8 +99,6 @@ function drawWork(random: SeededRandom): Omit<WorkPlan, "batches"> {
     featureShare: 0.4,
     maxLength: pick(random, [null, null, 6]),
     ballast: random.bernoulli(0.1) ? LARGE_BYTES : random.below(100),
-    receiveMs: 300,
     consumerLifeMs: 6_000,
-    steadyFlow: { chance: 0.15, pauseMs: 60 },
   };
 }

@@ -33,12 +33,6 @@ export interface WorkPlan {
   readonly maxLength: number | null;
   /** Bytes of padding in each message. */
   readonly ballast: number;
-  /** The timeout of each `receive`. */
-  readonly receiveMs: number;
   /** The longest time after which a consumer is closed and replaced. */
   readonly consumerLifeMs: number;
-  /**
-   * The probability that a sender continues with a steady flow of single messages, and the longest pause between them.
-   */
-  readonly steadyFlow: { readonly chance: number; readonly pauseMs: number };
 }

@@ -16,7 +16,7 @@ import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
 import { checkScenarios } from "../steps/scenarios/operations.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
-import { countEagerStarts, countHandoffs } from "../work/handoffs.ts";
+import { countEagerStarts } from "../work/eager-starts.ts";
 import type { World } from "../world/world.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
 import { RecipeWorkload } from "./workload.ts";
@@ -113,7 +113,6 @@ export class RecipeRun {
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
     countOutcomes(world, this.workload);
-    if (plan.work !== null) countHandoffs(reference, world.observer.coverage);
     const databaseHistories = databases.map(({ name, state }) => ({ name, entries: state.entries }));
     for (const checker of transactionCheckers) {
       const violation = checker.check(

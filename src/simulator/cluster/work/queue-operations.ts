@@ -50,11 +50,10 @@ async function sendSome(ctx: ClientContext, name: string, keyOf: () => string | 
   if (shared.work.backlog(name) > MAX_FINAL_BACKLOG) return await ctx.sleep(RETRY_DELAY_MS);
   if (!shared.faultsEnded && random.bernoulli(0.1)) await replaySome(ctx, name);
   await Promise.all(Array.from({ length: 1 + random.below(4) }, () => sendOne(ctx, name, keyOf())));
-  // A steady flow of single messages leads to direct handoffs.
-  const { chance, pauseMs } = workPlanOf(ctx).steadyFlow;
-  for (let left = name !== "lines" && random.bernoulli(chance) ? 20 : 0; left > 0; left--) {
+  // A steady flow of single messages finds the consumers idle.
+  for (let left = name !== "lines" && random.bernoulli(0.15) ? 20 : 0; left > 0; left--) {
     if (shared.faultsEnded || shared.work.backlog(name) > MAX_BACKLOG) return;
-    await ctx.sleep(pauseMs);
+    await ctx.sleep(60);
     await sendOne(ctx, name, keyOf());
   }
 }
@@ -127,7 +126,7 @@ export function consume(name: string): BackgroundJob {
 
 async function receive(ctx: ClientContext, consumer: Consumer<Message>): Promise<readonly Delivery<Message>[]> {
   try {
-    return await consumer.receive({ max: 1 + ctx.random.below(3), timeoutMs: workPlanOf(ctx).receiveMs });
+    return await consumer.receive({ max: 1 + ctx.random.below(3), timeoutMs: 300 });
   } catch (error) {
     if (hasCode(error, "TIMEOUT")) return [];
     throw error;

@@ -4,7 +4,6 @@ import type { Mutant } from "../mutant.ts";
 const chain = "src/server/persistence/segment-chain.ts";
 const direct = "src/shared/direct-io/direct-writer.ts";
 const watch = "src/server/member/services/watch.ts";
-const handoff = "src/client/work/queue/handoff/handoff.ts";
 
 export const fastPaths: readonly Mutant[] = [
   {
@@ -224,22 +223,6 @@ export const fastPaths: readonly Mutant[] = [
     ],
   },
   {
-    name: "handoff-attempt-not-counted",
-    module: "work",
-    description:
-      "A handoff does not record its claim in the attempt count: a message whose consumer loses it is delivered more often than allowed.",
-    source: "Amazon SQS, maxReceiveCount",
-    engine: "any",
-    profile: "handoffs",
-    patches: [
-      {
-        file: handoff,
-        text: "      putOp(layout.attempts(messageId), PREFETCHED),\n",
-        replacement: "",
-      },
-    ],
-  },
-  {
     name: "commit-delay-never-expires",
     module: "replica",
     description: "Only the first commit delay gets a timer: the leader then waits forever for writers that have left.",
@@ -247,16 +230,6 @@ export const fastPaths: readonly Mutant[] = [
     engine: "any",
     profile: "delayed commits",
     patches: [{ file: "src/server/replica/commit-delay.ts", text: "    this.#timer = null;\n", replacement: "" }],
-  },
-  {
-    name: "handoff-to-withdrawn-offer",
-    module: "work",
-    description:
-      "A sender does not check that the offer still exists: a closed consumer gets a claim, and the message is stuck.",
-    source: "docs/internals/work.md, direct handoff",
-    engine: "any",
-    profile: "handoffs",
-    patches: [{ file: handoff, text: "      comparison(kv.key, { modRevision: kv.modRevision }),\n", replacement: "" }],
   },
   {
     name: "eager-claim-not-recovered",
@@ -267,7 +240,7 @@ export const fastPaths: readonly Mutant[] = [
     profile: "eager starts",
     patches: [
       {
-        file: "src/client/work/queue/handoff/local-claims.ts",
+        file: "src/client/work/queue/eager/eager-consumer.ts",
         text: "return await this.#readClaim(message);",
         replacement: "return null;",
       },
@@ -317,15 +290,5 @@ export const fastPaths: readonly Mutant[] = [
         replacement: "settlements.add(message.ack());",
       },
     ],
-  },
-  {
-    name: "handoff-overwrites-inbox",
-    module: "work",
-    description:
-      "A second sender overwrites a consumer's inbox: the consumer never learns of that claim, and the message is stuck.",
-    source: "docs/internals/work.md, direct handoff",
-    engine: "any",
-    profile: "handoffs",
-    patches: [{ file: handoff, text: "      isAbsent(layout.inbox(consumer)),\n", replacement: "" }],
   },
 ];

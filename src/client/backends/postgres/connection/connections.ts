@@ -103,11 +103,6 @@ export class Connections {
     return [...this.#loans.call, ...this.#loans.lease];
   }
 
-  isConnectedTo(processId: number): boolean {
-    for (const { client } of this.#all) if (client.processID === processId) return true;
-    return false;
-  }
-
   /** From now on, calls leave one connection to leases. */
   reserve(): void {
     this.#reserved = 1;

@@ -94,11 +94,6 @@ export class Pool {
     return this.#limits.total() < this.#limits.maxCalls + 2;
   }
 
-  /** Whether one of the connections is to this server process. Behind a pooler, none is known to be. */
-  isConnectedTo(processId: number): boolean {
-    return this.#connections.isConnectedTo(processId);
-  }
-
   /** Replaces all connections, the busy ones when their work ends. They may lead to a former primary. */
   renew(): void {
     this.#connections.renew();

@@ -30,8 +30,6 @@ export const MAX_CHANGES_BYTES: number = 2 << 20;
 /** `compact_by_age` keeps at least this many revisions. */
 export const MIN_REVISIONS_KEPT = 1_000;
 
-/** Follows a deleted key in a broadcast. */
-export const DELETED = "-";
 /** The state of routing in a response of `poll`. */
 export const ROUTING = { suspended: 1, on: 2 } as const;
 /** The first character of a routed notification. Base64 follows. */

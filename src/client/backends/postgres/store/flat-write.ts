@@ -44,7 +44,7 @@ export class FlatWrite {
 
   /**
    * Whether it is worth trying as a broadcast: it only compares revisions, checks for prepared locks, and puts a few keys.
-   * Claims and handoffs do more. They often fail, which costs a second round trip, and only `write` announces a handoff.
+   * Claims do more. They often fail, which costs a second round trip.
    */
   get isSmall(): boolean {
     return (

@@ -9,7 +9,6 @@ import { classify, isOverLimit } from "../connection/errors.ts";
 import type { Connection, Row } from "../connection/pg.ts";
 import type { Dialler } from "../connection/target.ts";
 import { type Diallers, mayListen } from "../connection/total.ts";
-import { DELETED } from "../sql/protocol.ts";
 import { applyHint } from "./hints.ts";
 import type { Routing } from "./routing.ts";
 
@@ -27,22 +26,12 @@ export interface NotificationSettings extends Diallers {
   readonly pollMs: number;
 }
 
-export interface Announcement {
-  readonly prefix: ByteString;
-  /** True if the write is known to be a deletion. */
-  readonly isDeletion: boolean;
-}
-
-function announcementOf(word: string): Announcement {
-  return { prefix: Buffer.from(word, "hex").toString("latin1"), isDeletion: word.endsWith(DELETED) };
-}
+/** Ignores the "-" with which the schema marks some deletions. */
+const prefixOf = (word: string): ByteString => Buffer.from(word, "hex").toString("latin1");
 
 export class Notifications {
-  /**
-   * Called with the prefixes of the keys that were written, or with null if any may have been, and with whether this
-   * client is known to have written them.
-   */
-  onChange: (written: readonly Announcement[] | null, isOwn: boolean) => void = () => undefined;
+  /** Called with the prefixes of the keys that were written, or with null if any may have been. */
+  onChange: (prefixes: readonly ByteString[] | null) => void = () => undefined;
   readonly #dialler: Dialler;
   readonly #hasOwnUrl: boolean;
   readonly #diallers: Diallers;
@@ -50,7 +39,7 @@ export class Notifications {
   readonly #routing: Routing;
   readonly #clock: Clock;
   readonly #pollMs: number;
-  readonly #decoded = new Map<string, readonly Announcement[]>();
+  readonly #decoded = new Map<string, readonly ByteString[]>();
   /** The latest statement of each connection. */
   readonly #queries = new WeakMap<Connection, Promise<unknown>>();
   #state: "idle" | "connecting" | "listening" | "unavailable" = "idle";
@@ -140,7 +129,7 @@ export class Notifications {
       connection.client.on("end", () => this.#connection === connection && this.#reconnect());
       this.#failures = 0;
       this.#check(connection);
-      this.onChange(null, false);
+      this.onChange(null);
     } catch (error) {
       if (attempt !== this.#attempt) return;
       this.#connection?.destroy();
@@ -158,7 +147,7 @@ export class Notifications {
   }
 
   #receive({ client }: Connection): void {
-    const { pool, schema } = this.#database;
+    const { schema } = this.#database;
     let hint = { payload: "", processId: 0 };
     client.on("notification", ({ channel, payload = "", processId }) => {
       if (channel !== schema.channel && channel !== schema.hintChannel) return this.#routing.receive(payload, false);
@@ -166,17 +155,17 @@ export class Notifications {
       const isHint = channel === schema.hintChannel;
       hint = { payload: isHint ? payload : "", processId };
       if (isHint) return;
-      this.onChange(payload === "" ? null : this.#decode(payload, keys), pool.isConnectedTo(processId));
+      this.onChange(payload === "" ? null : this.#decode(payload, keys));
     });
   }
 
   /** Every client receives every notification, and most are repetitions. */
-  #decode(payload: string, hint: string): readonly Announcement[] {
+  #decode(payload: string, hint: string): readonly ByteString[] {
     const text = hint === "" ? payload : `${payload},${hint}`;
     let decoded = this.#decoded.get(text);
     if (decoded === undefined) {
       if (this.#decoded.size >= MAX_DECODED) this.#decoded.clear();
-      decoded = applyHint(payload.split(" "), hint).map(announcementOf);
+      decoded = applyHint(payload.split(" "), hint).map(prefixOf);
       this.#decoded.set(text, decoded);
     }
     return decoded;

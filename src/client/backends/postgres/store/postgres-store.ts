@@ -182,7 +182,6 @@ export class PostgresStore implements ObservedStore {
         this.#writeWithin({ perKey: KEY_WEIGHT, total: STEP_WEIGHT }, "transaction", request, options),
       status: (options) => readStatus(this, options),
       subscribe: (subscriber) => this.#watches.subscribe(subscriber),
-      carriesEvents: () => this.routing.carriesEvents,
     };
   }
 

@@ -27,9 +27,9 @@ const REFUSED_MS = 30_000;
 
 export interface RoutingListener {
   /** @param isCertain whether the events are durable, and cannot have been forged */
-  onEvents(events: readonly WatchEvent[], isCertain: boolean, isOwn: boolean): void;
+  onEvents(events: readonly WatchEvent[], isCertain: boolean): void;
   /** Called for a write whose events were not sent. */
-  onPrefix(prefix: ByteString, isOwn: boolean): void;
+  onPrefix(prefix: ByteString): void;
   /** Called once the server has a new interest, which earlier writes have not seen. */
   onRegistered(): void;
   /** Called when the server no longer has the interests. */
@@ -64,7 +64,7 @@ export class Routing {
 
   /**
    * Whether this client's writes are routed, as those of the others probably are. A client that polls through a pooler
-   * loses more claims and handoffs, and `write_flat` would make each cost a second round trip.
+   * loses more claims, and `write_flat` would make each cost a second round trip.
    */
   get isOn(): boolean {
     return this.#isOn && (this.#database.isDirect || this.#registration !== null);
@@ -140,8 +140,8 @@ export class Routing {
     if (registration === null) return;
     const { prefix, events, isDurable } = decodePayload(payload, registration.isSecret);
     const isCertain = isDurable && (isOwn || registration.isExposed === false);
-    if (events.length === 0) this.watches?.onPrefix(prefix, isOwn);
-    else this.watches?.onEvents(events, isCertain, isOwn);
+    if (events.length === 0) this.watches?.onPrefix(prefix);
+    else this.watches?.onEvents(events, isCertain);
     if (isOwn) return;
     this.#interests.onNotified(prefix);
     this.#registration?.updateSoon();

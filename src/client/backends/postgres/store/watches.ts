@@ -7,7 +7,7 @@ import type { Clock, Scheduled } from "../../../../environment.ts";
 import { QuorateError } from "../../../../errors.ts";
 import { MAX_TIMER_MS } from "../../../../shared/arguments/times.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
-import type { WatchEvent } from "../../../../shared/wire/kv.ts";
+import type { ByteString, WatchEvent } from "../../../../shared/wire/kv.ts";
 import { historyLost } from "../../../connection/cluster-change.ts";
 import { storeErrors } from "../../../connection/errors.ts";
 import { checkRequest } from "../../../connection/remote/check-request.ts";
@@ -20,7 +20,7 @@ import { prefixRange } from "../../../kv/requests.ts";
 import type { Database } from "../connection/database.ts";
 import { interestOf } from "./interests.ts";
 import { LogReader } from "./log-reader.ts";
-import { type Announcement, type Notifications, SAFETY_POLL_MS } from "./notifications.ts";
+import { type Notifications, SAFETY_POLL_MS } from "./notifications.ts";
 import { LONG_POLL_MS, type PollResult } from "./poller.ts";
 import type { Routing } from "./routing.ts";
 import { WatchGroup } from "./watch-group.ts";
@@ -52,8 +52,6 @@ export class Watches {
   readonly #subscribers = new Set<Subscriber>();
   /** Early events wait for the read in progress, which may find earlier writes. */
   #held: (readonly [RemoteWatch, WatchEvent])[] = [];
-  /** The number of watches without `toleratesDelay`. */
-  #promptWatches = 0;
   #unwantedNotifications = 0;
   /** Whether the timer is only a fallback for the polls of the inbox. */
   #reliesOnPolls = false;
@@ -72,10 +70,10 @@ export class Watches {
     this.#notifications = notifications;
     this.#routing = routing;
     this.#log = new LogReader(database, clock, () => !this.isEmpty);
-    notifications.onChange = (prefixes, isOwn) => this.#onChange(prefixes, isOwn);
+    notifications.onChange = (prefixes) => this.#onChange(prefixes);
     routing.watches = {
-      onEvents: (events, isCertain, isOwn) => this.#onEvents(events, isCertain, isOwn),
-      onPrefix: (prefix, isOwn) => this.#onChange([{ prefix, isDeletion: false }], isOwn),
+      onEvents: (events, isCertain) => this.#onEvents(events, isCertain),
+      onPrefix: (prefix) => this.#onChange([prefix]),
       onRegistered: () => this.#readAll(),
       onInterrupted: () => this.#subscribers.forEach((subscriber) => subscriber.onMissed()),
     };
@@ -110,7 +108,6 @@ export class Watches {
         if (interest !== null) this.#routing.remove(interest);
         this.#current.delete(watch);
         this.#lagging.delete(watch);
-        if (request.toleratesDelay !== true) this.#promptWatches--;
         signal?.removeEventListener("abort", stop);
         release?.();
       },
@@ -118,7 +115,6 @@ export class Watches {
     signal?.addEventListener("abort", stop, { once: true });
     this.#watches.add(watch);
     if (interest !== null) this.#routing.add(interest);
-    if (request.toleratesDelay !== true) this.#promptWatches++;
     if (endOf(request) <= request.key) end(watch, storeErrors.watchCanceled("mvcc: watcher range is empty"));
     this.#notifications.listen();
     this.#assign(watch);
@@ -152,17 +148,14 @@ export class Watches {
   }
 
   /** Reads the log if a watch may cover a key with one of the prefixes. Null means any key. */
-  #onChange(prefixes: readonly Announcement[] | null, isOwn: boolean): void {
+  #onChange(prefixes: readonly ByteString[] | null): void {
     let isWanted = false;
-    for (const { prefix, isDeletion } of prefixes ?? [{ prefix: "", isDeletion: false }]) {
-      // A sender's read of its own handoff would compete with the consumer's, which starts the handler.
-      const wants = ({ request }: RemoteWatch): boolean =>
-        !(isOwn && request.toleratesDelay === true) && !(isDeletion && request.without.includes("delete"));
+    for (const prefix of prefixes ?? [""]) {
       this.#current.expect(prefix);
       for (const subscriber of this.#subscribers) {
         if (subscriber.prefix.startsWith(prefix) || prefix.startsWith(subscriber.prefix)) subscriber.onMissed();
       }
-      isWanted ||= this.#current.some(prefix, wants) || this.#lagging.some(prefix, wants);
+      isWanted ||= this.#current.some(prefix, () => true) || this.#lagging.some(prefix, () => true);
     }
     if (isWanted) {
       this.#unwantedNotifications = 0;
@@ -170,17 +163,17 @@ export class Watches {
     }
     if (++this.#unwantedNotifications < MAX_UNWANTED_NOTIFICATIONS) return;
     this.#unwantedNotifications = 0;
-    if (this.#promptWatches + this.#subscribers.size === 0) this.#notifications.pause();
+    if (this.#watches.size + this.#subscribers.size === 0) this.#notifications.pause();
   }
 
   /** Handles the events of one row of a routed write. */
-  #onEvents(events: readonly WatchEvent[], isCertain: boolean, isOwn: boolean): void {
+  #onEvents(events: readonly WatchEvent[], isCertain: boolean): void {
     let needsRead = this.#held.length >= MAX_HELD_EVENTS;
     for (const event of events) {
       const { key } = event.kv;
       const visit = (watch: RemoteWatch): void => {
-        const { without, toleratesDelay, acceptsEarly } = watch.request;
-        if (without.includes(event.type) || (isOwn && toleratesDelay === true)) return;
+        const { without, acceptsEarly } = watch.request;
+        if (without.includes(event.type)) return;
         if (!needsRead && acceptsEarly?.(event) === true) this.#held.push([watch, event]);
         else needsRead = true;
       };
@@ -259,7 +252,6 @@ export class Watches {
     try {
       const changes = await group.read(this.#log);
       const receivers = group.deliver(changes);
-      if (receivers.length > 0) this.#notifications.listen();
       if (changes.covered < changes.revision) group.isDue = true;
       const lags = this.#lags(changes.covered + 1);
       if (lags === (group === this.#lagging)) return;

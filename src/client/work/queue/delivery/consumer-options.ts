@@ -51,7 +51,7 @@ export interface ClaimOptions {
   readonly concurrency?: number | undefined;
   /** Set for a batch handler, in place of the prefetch count. */
   readonly batchCapacity?: number | undefined;
-  /** Lets this client's sends claim messages for the consumer (`../handoff/eager-start.ts`). */
+  /** Lets this client's sends claim messages for the consumer (`../eager/eager-consumer.ts`). */
   readonly isEager?: boolean;
   /** Claims only once the buffer runs low, so that small claims do not compete with start writes. */
   readonly claimsInBulk?: boolean;

@@ -68,7 +68,7 @@ export class Dispatcher {
         if (delivering !== undefined) starting.push(delivering);
       }
     }
-    // A direct handoff and a claim can both take the last free slot, so release any messages beyond the capacity.
+    // An eager start and a scan can both take the last free slot, so release any messages beyond the capacity.
     window.releaseSurplus();
     await Promise.all(starting);
   }

@@ -102,24 +102,11 @@ export class Partitions {
     this.#assign(now);
   }
 
-  /** Returns the consumer's own partitions, or null if it has none or one may have unclaimed messages. */
-  idle(): IdlePartitions | null {
-    const partitions: number[] = [];
-    let revision = 0;
-    for (const [index, partition] of this.#partitions.entries()) {
-      if (!partition.own) continue;
-      if (partition.dirtySince !== null) return null;
-      partitions.push(index);
-      revision = Math.max(revision, partition.revision);
-    }
-    return partitions.length === 0 ? null : { revision, partitions };
-  }
-
   /**
-   * Like `idle`, but a poll that has found nothing so far does not count, and the consumer need not own a partition.
-   * Also returns null if another consumer may have left a message waiting for a grace period.
+   * Returns the consumer's own partitions, or null if one may have unclaimed messages, or if another consumer may have left
+   * a message waiting for a grace period. A poll that has found nothing so far does not count.
    */
-  idleApartFromPoll(now: number): IdlePartitions | null {
+  idle(now: number): IdlePartitions | null {
     const partitions: number[] = [];
     let revision = 0;
     for (const [index, partition] of this.#partitions.entries()) {

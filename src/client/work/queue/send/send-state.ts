@@ -5,9 +5,7 @@ import { OrderedIds } from "../../../kv/ordered-ids.ts";
 import type { SharedTable } from "../../../session/shared-state.ts";
 import type { TtlLeases } from "../../../session/ttl-leases.ts";
 import type { TxnBatcher } from "../../../session/txn-batcher.ts";
-import type { EagerConsumer } from "../handoff/eager-start.ts";
-import { Handoff } from "../handoff/handoff.ts";
-import type { Layout } from "../store/layout.ts";
+import type { EagerConsumer } from "../eager/eager-consumer.ts";
 import type { StoredSettings } from "../store/stored-settings.ts";
 import type { Capacity } from "./capacity.ts";
 
@@ -27,20 +25,18 @@ export interface Writer {
   readonly orderedIds: OrderedIds;
   batcher: TxnBatcher | null;
   nextPartition: number;
-  readonly handoff: Handoff;
   /** Sends in progress. */
   sending: number;
-  /** Whether the latest write that was added to the batcher is a handoff. */
-  endsWithHandoff: boolean;
+  /** Whether the latest write that was added to the batcher is an eager start. */
+  endsWithEagerStart: boolean;
 }
 
-export function newWriter(store: Store, layout: Layout): Writer {
+export function newWriter(store: Store): Writer {
   return {
     orderedIds: new OrderedIds(store),
     batcher: null,
     nextPartition: store.random.uint32(),
-    handoff: new Handoff(store, layout),
     sending: 0,
-    endsWithHandoff: false,
+    endsWithEagerStart: false,
   };
 }

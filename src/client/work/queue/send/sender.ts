@@ -26,7 +26,7 @@ import { TtlLeases } from "../../../session/ttl-leases.ts";
 import { MAX_OPS_PER_WRITE, TxnBatcher, type WriteResult } from "../../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks, splitPayload } from "../../storage/chunks.ts";
 import { rejectDebounceInTransaction } from "../../storage/debounce.ts";
-import type { ReadyMessage } from "../handoff/handoff.ts";
+import type { ReadyMessage } from "../eager/handoff-op.ts";
 import { entryOf } from "../store/entry.ts";
 import { encodeStored } from "../store/envelope.ts";
 import { formatGuard, plaintextGuard } from "../store/format-version.ts";
@@ -162,7 +162,7 @@ export class Sender {
         return bulkWriteOf(store, this.#layout, message, extraOps(message.location), guard);
       });
       ctx.throwIfDone();
-      this.#writer.endsWithHandoff = false;
+      this.#writer.endsWithEagerStart = false;
       return (await allFinished(writes.map((write) => batcher.add(write, ctx)))).map(({ succeeded }) => succeeded);
     } finally {
       this.#writer.sending -= messages.length;
@@ -293,9 +293,7 @@ export class Sender {
     messageId: ByteString,
     chunks: Chunks,
   ): Promise<Sent> {
-    const routingKey = groupKey ?? options.affinity ?? null;
-    const next = this.#choosePartition(routingKey);
-    const chosen = routingKey === null ? this.#writer.handoff.redirect(next, this.#competingSends) : next;
+    const chosen = this.#choosePartition(groupKey ?? options.affinity ?? null);
     const partition = options.isHidden === true ? hiddenPartition(chosen) : chosen;
     const at = this.#sessions.store.clock.wallClock();
     const { location, envelope, value } = newMessage(
@@ -309,7 +307,7 @@ export class Sender {
     const extra = extraOps(location);
     const guard = options.isPlaintext ? this.#plaintextGuard : undefined;
     let dedupeOps = dedupeKey === null ? [] : await this.#dedupeOps(dedupeKey, messageId, ctx);
-    let mayHandOff = chunks.count === 0 && extra.hasOneAttempt !== true;
+    let onEagerStart = chunks.count === 0 ? extra.onEagerStart : undefined;
     for (let sequence = messageId; ; sequence = this.#orderedIds.next()) {
       const entry =
         extra.deferred === undefined
@@ -333,13 +331,13 @@ export class Sender {
       ];
       ctx.throwIfDone();
       const { key, wakeKeys, wakeHint } = entry;
-      const handoff =
-        mayHandOff && wakeHint !== null
-          ? this.#handOff({ partition, key, value }, extra, (op) =>
+      const eager =
+        onEagerStart !== undefined && wakeHint !== null
+          ? this.#startEagerly({ partition, key, value }, onEagerStart, (op) =>
               batcher.add({ request: { compare, success: [...success, op], failure }, guard }, ctx),
             )
           : null;
-      this.#writer.endsWithHandoff = handoff !== null;
+      this.#writer.endsWithEagerStart = eager !== null;
       let result: WriteResult;
       try {
         const write = {
@@ -349,11 +347,10 @@ export class Sender {
           wakeHint,
           onWithdrawn: chunks.discard,
         };
-        result = await (handoff ?? batcher.add(write, ctx));
+        result = await (eager ?? batcher.add(write, ctx));
       } catch (error) {
-        if (handoff !== null && isRefusal(error)) {
-          this.#writer.handoff.disable();
-          mayHandOff = false;
+        if (eager !== null && isRefusal(error)) {
+          onEagerStart = undefined;
           continue;
         }
         if (dedupeKey === null || !hasCode(error, "LEASE_NOT_FOUND")) throw error;
@@ -371,32 +368,20 @@ export class Sender {
     }
   }
 
-  /** Calls `send` with an operation that claims the message for a waiting consumer. Returns null if there is none. */
-  #handOff(
+  /** Calls `send` with an operation that claims the message for a waiting consumer of this client. Returns null if there is none. */
+  #startEagerly(
     message: ReadyMessage,
-    { onEagerStart }: ExtraOps,
+    onClaim: NonNullable<ExtraOps["onEagerStart"]>,
     send: (op: RequestOp) => Promise<WriteResult>,
   ): Promise<WriteResult> | null {
-    const { handoff, sending } = this.#writer;
-    if (onEagerStart !== undefined && (sending === 1 || Number.isFinite(this.#competingSends))) {
-      for (const consumer of this.#state.eagerConsumers) {
-        const sent = consumer.trySend(message, send, onEagerStart, sending - 1);
-        if (sent !== null) return sent;
-      }
+    const { sending, batcher, endsWithEagerStart } = this.#writer;
+    // Sends in flight commit first, so the claim's conditions see their wake-ups. They would miss those of the same batch.
+    if (sending !== 1 && batcher !== null && batcher.writesWaiting > 0 && !endsWithEagerStart) return null;
+    for (const consumer of this.#state.eagerConsumers) {
+      const sent = consumer.trySend(message, send, onClaim, sending - 1);
+      if (sent !== null) return sent;
     }
-    const op = handoff.operation(message, this.#competingSends);
-    return op === null ? null : send(op);
-  }
-
-  /**
-   * How many sends compete for the waiting consumers. Sends in flight commit first, so a handoff's conditions see their
-   * wake-ups. They would miss those of the same batch, so the count is infinite behind a send that is no handoff.
-   */
-  get #competingSends(): number {
-    const { sending, batcher, endsWithHandoff } = this.#writer;
-    if (batcher === null) return sending;
-    if (batcher.writesWaiting > 0 && !endsWithHandoff) return Number.POSITIVE_INFINITY;
-    return sending - batcher.writesInFlight - batcher.writesWaiting;
+    return null;
   }
 
   async #dedupeOps(dedupeKey: ByteString, messageId: ByteString, ctx: OperationContext): Promise<readonly RequestOp[]> {

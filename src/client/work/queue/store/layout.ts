@@ -167,17 +167,6 @@ export class Layout {
   get allClaims(): ByteString {
     return `${this.prefix}c/`;
   }
-  /**
-   * The prefix of the offer keys, with which waiting consumers request a direct handoff. Each is attached to its
-   * consumer's lease.
-   */
-  get offers(): ByteString {
-    return `${this.prefix}f/o/`;
-  }
-  /** The key that holds a copy of the message that was handed to a consumer. It is attached to the consumer's lease. */
-  inbox(consumer: ByteString): ByteString {
-    return `${this.prefix}f/m/${consumer}`;
-  }
   /** The key that stores the partition count, which all clients of the queue must share. */
   get partitionCount(): ByteString {
     return `${this.prefix}t`;

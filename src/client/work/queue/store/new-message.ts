@@ -12,12 +12,7 @@ import type { Layout } from "./layout.ts";
 export interface ExtraOps {
   readonly compare?: readonly Compare[];
   readonly success: readonly RequestOp[];
-  /**
-   * Set if the message has only one attempt. Prevents a direct handoff, which could spend that attempt on a consumer
-   * that has just crashed.
-   */
-  readonly hasOneAttempt?: boolean;
-  /** Permits an eager start (`../handoff/eager-start.ts`), and is called with its claim. */
+  /** Permits an eager start (`../eager/eager-consumer.ts`), and is called with its claim. */
   readonly onEagerStart?: ((claim: Claim) => void) | undefined;
   /** Gets the responses of a successful `send`, unless they were lost. */
   readonly onResponses?: ((responses: readonly ResponseOp[]) => void) | undefined;

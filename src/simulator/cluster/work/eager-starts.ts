@@ -5,25 +5,14 @@ import type { CommittedChange, ReferenceHistory } from "../history.ts";
 
 type Change = Pick<CommittedChange, "events">;
 
-export const HANDOFF_COUNTER = "queue message handed off";
 export const EAGER_START_COUNTER = "task started eagerly";
 export const EAGER_CASE_COUNTERS = {
   concurrent: "eager start beside another",
   prioritized: "eager start with a priority",
   backlog: "eager start beside a backlog",
 } as const;
-/** A consumer's inbox key: see `Layout.inbox`. */
-const INBOX = /^queue\/[^/]+\/\/f\/m\//;
 
-/** Counts the messages that a sender claimed for a waiting consumer. */
-export function countHandoffs({ changes }: ReferenceHistory, coverage: Coverage): void {
-  const handoffs = changes
-    .flatMap(({ events }) => events)
-    .filter(({ type, kv }) => type === "put" && INBOX.test(kv.key));
-  coverage.track(HANDOFF_COUNTER, () => handoffs.length);
-}
-
-/** Counts the new tasks that were stored and claimed in one revision, without a consumer's inbox. */
+/** Counts the new tasks that were stored and claimed in one revision. */
 export function countEagerStarts({ changes }: ReferenceHistory, coverage: Coverage): void {
   for (const [name, count] of eagerStartsIn(changes)) coverage.track(name, () => count);
 }
@@ -38,7 +27,7 @@ export function eagerStartsIn(changes: readonly Change[]): ReadonlyMap<string, n
   for (const change of changes) {
     const keys = keysIn(change, "put", "m");
     const ids = claimedAtOnce(change);
-    const started = keysIn(change, "put", "f/m").length > 0 ? [] : keys.filter((key) => ids.includes(messageIdOf(key)));
+    const started = keys.filter((key) => ids.includes(messageIdOf(key)));
     for (const key of started) {
       const prefix = key.slice(0, key.indexOf("//m/") + 2);
       add(EAGER_START_COUNTER, 1);

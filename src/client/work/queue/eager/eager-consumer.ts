@@ -1,11 +1,11 @@
 /**
- * Claims a message for a consumer of this client, in the write that stores the message: a direct handoff (`handoff.ts`) whose
- * offer is in memory. The consumer learns of its claim from the response, so it needs no watch.
+ * Eager start: a send claims its message for a consumer of the same client, in the write that stores the message.
+ * The consumer learns of its claim from the response, so it needs no watch.
  *
  * The claim compares the consumer's key. If a send's outcome is unknown, the consumer rewrites that key and then reads
  * the claim, so a delayed send cannot create a claim that goes unnoticed.
  */
-import type { ByteString, Compare, RequestOp, ResponseOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { comparison, getOp, isCreatedAt, putRequest, rangeAt } from "../../../kv/requests.ts";
 import { isRefusal } from "../../../session/errors.ts";
@@ -15,16 +15,16 @@ import type { Starts } from "../../handlers/starts.ts";
 import type { ClaimedMessage } from "../claims/claimer.ts";
 import type { PrefetchWindow } from "../delivery/prefetch-window.ts";
 import type { IdlePartitions } from "../fleet/partitions.ts";
-import type { ClaimedCount } from "../store/attempt-count.ts";
-import type { Claim } from "../store/claim.ts";
+import { firstCountOp } from "../store/attempt-count.ts";
+import { Claim } from "../store/claim.ts";
+import { decodeLenient } from "../store/envelope.ts";
 import { type Layout, messageIdOf } from "../store/layout.ts";
-import { handoffOp, idleConditions, type ReadyMessage } from "./handoff.ts";
-import { handedOff } from "./inbox.ts";
+import { handoffOp, idleConditions, type ReadyMessage } from "./handoff-op.ts";
 
 /** Commits a send, with `claimOp` as its last operation. */
-export type Send = (claimOp: RequestOp) => Promise<WriteResult>;
+type Send = (claimOp: RequestOp) => Promise<WriteResult>;
 
-export interface LocalClaimsOptions {
+export interface EagerConsumerOptions {
   readonly batcher: TxnBatcher;
   readonly layout: Layout;
   readonly description: string;
@@ -38,77 +38,80 @@ export interface LocalClaimsOptions {
   readonly accept: (message: ClaimedMessage) => void;
 }
 
-/** What a claim requires and does, besides what every local claim does. */
-export interface ClaimTerms {
-  readonly compare: readonly Compare[];
-  readonly operations: readonly RequestOp[];
-  readonly count: ClaimedCount;
-  /** Gets the responses to the claim's operations. */
-  readonly onClaim: (claim: Claim, responses: readonly ResponseOp[]) => void;
-}
-
 const RETRY_MS = 1_000;
+/**
+ * A transaction holds one eager start for each partition, because it may put a wake-up key only once. If the sends in
+ * progress need more transactions than this, the queue costs less.
+ */
+const MAX_TRANSACTIONS = 2;
 
-export class LocalClaims {
-  readonly batcher: TxnBatcher;
-  readonly layout: Layout;
-  readonly #options: LocalClaimsOptions;
+export class EagerConsumer {
+  readonly #options: EagerConsumerOptions;
+  readonly #all: Set<EagerConsumer>;
   /** The writes that have reserved a handler. The promises never reject. */
   readonly #receiving = new Set<Promise<void>>();
+  /** This client's sends in progress that have reserved a handler. */
+  #sending = 0;
   /** The modification revision of the consumer's key. */
   #revision: number;
-  #isClosed = false;
 
-  constructor(options: LocalClaimsOptions) {
-    this.batcher = options.batcher;
-    this.layout = options.layout;
+  /** @param all the consumers that the client's sends use. It has this one until `close`. */
+  constructor(options: EagerConsumerOptions, all: Set<EagerConsumer>) {
     this.#options = options;
     this.#revision = options.modifiedAt;
+    this.#all = all;
+    this.#all.add(this);
   }
 
   /**
    * Calls `send` and returns its result, or returns null if the consumer cannot start the message now.
-   * @param unreserved how many other messages need a handler, besides those that are being claimed
+   * @param onClaim called before the result is returned, if the response shows that the message was claimed
+   * @param otherSends the client's other sends in progress. Each must have a free handler too, because it may be more urgent.
    */
-  tryClaim(message: ReadyMessage, send: Send, terms: ClaimTerms, unreserved = 0): Promise<WriteResult> | null {
+  trySend(
+    message: ReadyMessage,
+    send: Send,
+    onClaim: (claim: Claim) => void,
+    otherSends: number,
+  ): Promise<WriteResult> | null {
     const { batcher, layout, consumerId, starts } = this.#options;
     const { session } = batcher;
-    const idle = this.#options.idle(starts.arriving + unreserved);
-    if (idle === null || this.#isClosed || !session.check()) return null;
+    if (otherSends >= MAX_TRANSACTIONS * layout.partitions) return null;
+    const idle = this.#options.idle(starts.arriving + Math.max(0, otherSends - this.#sending));
+    if (idle === null || !session.check()) return null;
     const compare = [
       comparison(layout.consumer(consumerId), { modRevision: this.#revision }),
       ...idleConditions(layout, idle),
-      ...terms.compare,
     ];
-    const sent = send(
-      handoffOp(layout, message, { consumer: consumerId, lease: session.id, compare }, terms.operations),
-    );
+    const count = firstCountOp(layout.attempts(messageIdOf(message.key)), true);
+    const sent = send(handoffOp(layout, message, { consumer: consumerId, lease: session.id, compare }, [count]));
     const claimed = sent.then(
       ({ succeeded, responses, revision }) => {
         if (!succeeded || !session.check()) return null;
         const response = responses?.at(-1);
         if (response?.type !== "txn") return this.#recover(message);
         if (!response.result.succeeded) return null;
-        const held = handedOff(batcher, layout, message, revision, true);
-        terms.onClaim(held.claim, response.result.responses);
+        const held = this.#claimedAt(message, revision);
+        onClaim(held.claim);
         return held;
       },
       (error: unknown) => (isRefusal(error) || hasCode(error, "NO_SPACE") ? null : this.#recover(message)),
     );
-    const receiving = starts
-      .fetch(1, () => this.#receive(claimed, terms.count))
-      .then(() => void this.#receiving.delete(receiving));
+    const receiving = starts.fetch(1, () => this.#receive(claimed)).then(() => void this.#receiving.delete(receiving));
     this.#receiving.add(receiving);
+    const onEnd = (): void => void (this.#sending -= 1);
+    this.#sending += 1;
+    sent.then(onEnd, onEnd);
     return sent;
   }
 
   /** Takes no more messages, and waits until the claims in flight are accepted. Never rejects. */
   async close(): Promise<void> {
-    this.#isClosed = true;
+    this.#all.delete(this);
     await Promise.all(this.#receiving);
   }
 
-  async #receive(claimed: Promise<ClaimedMessage | null>, count: ClaimedCount): Promise<void> {
+  async #receive(claimed: Promise<ClaimedMessage | null>): Promise<void> {
     const { batcher, window, accept } = this.#options;
     const { session } = batcher;
     const { clock } = session.store;
@@ -119,7 +122,7 @@ export class LocalClaims {
     // Lets the send return before the handler starts.
     if (message !== null) await new Promise<void>((resolve) => clock.soon(resolve));
     window.release();
-    if (message?.claim.held === true) accept({ ...message, count });
+    if (message?.claim.held === true) accept(message);
   }
 
   /** Finds out whether a send without a response has claimed its message. Rejects only when the session ends. */
@@ -159,6 +162,15 @@ export class LocalClaims {
     const [sent, claim] = [rangeAt(responses, 0).kvs[0], rangeAt(responses, 1).kvs[0]];
     // A later claim comes from a scan, which delivers the message itself, or from another consumer.
     if (claim?.value !== consumerId || claim.createRevision !== sent?.createRevision) return null;
-    return batcher.session.check() ? handedOff(batcher, layout, message, claim.createRevision, true) : null;
+    return batcher.session.check() ? this.#claimedAt(message, claim.createRevision) : null;
+  }
+
+  /** Returns a message that was stored and claimed at `createRevision`. */
+  #claimedAt({ partition, key, value }: ReadyMessage, createRevision: number): ClaimedMessage {
+    const { batcher, layout } = this.#options;
+    const messageId = messageIdOf(key);
+    const claim = new Claim(batcher, layout.claim(partition, messageId), createRevision, `the message ${messageId}`);
+    const message = { key, createRevision, messageId, stored: decodeLenient(key, value, partition) };
+    return { type: "message", claim, message, count: { prior: null, startsAtOnce: true } };
   }
 }
