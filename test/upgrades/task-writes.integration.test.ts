@@ -115,10 +115,14 @@ async function writesOf(root, scenario) {
   return [...revisions.values()].map((writes) => writes.map(masked).sort((a, b) => a.localeCompare(b)));
 }
 
-/** Masks IDs, times and the number of a session's write, and shortens long values. */
+/**
+ * Masks IDs, times and the number of a session's write, and shortens long values. Also masks the revision in a copy of an
+ * outcome, for which 0.11 stores 0 unless the result is large.
+ */
 function masked(write) {
   return write
     .replace(/[\da-f]{14}[\da-z]{13}/g, "<ID>")
+    .replace(/(\.done \S+\/)[\da-f]{14} /, "$1<revision> ")
     .replace(/\b[\da-f]{12}\//g, "<time>/")
     .replace(/( leased [\da-f]{16})\.\d+$/, "$1.<number>")
     .replace(/\b\d{12,13}\b/g, "0")
