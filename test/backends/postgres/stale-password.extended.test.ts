@@ -133,7 +133,7 @@ describe("a stale password", { skip: missingPostgres(), timeout: 300_000, concur
 
     primary.serverPort = rejecting.port;
     primary.disconnect();
-    await fails(/pg_hba.conf rejects.*one login every 30000 ms/);
+    await fails(/pg_hba.conf rejects.*one login every 1000 ms/);
   });
 
   test("is not assumed in an outage, whose retries stay fast", async () => {

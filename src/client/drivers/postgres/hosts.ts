@@ -6,7 +6,7 @@ import { nodeClock } from "../../../shared/node/clock.ts";
 import { messageOf } from "../../context/error-message.ts";
 import type { Config } from "./parameters.ts";
 import type { DriverClient } from "./pg-client.ts";
-import { effectiveStateOf } from "./proxy-errors.ts";
+import { effectiveStateOf, isRefusedByRule } from "./proxy-errors.ts";
 import type { PostgresUrl } from "./url.ts";
 
 export interface Address {
@@ -146,7 +146,10 @@ export function isFromSomeHosts(error: unknown): boolean {
 /** Prefers an error that has a remedy of its own: a refused login, a connection limit or a bad certificate. */
 function combine(failures: ReadonlyMap<Address, unknown>): unknown {
   const errors = [...failures.values()];
-  const specific = errors.find((error) => /^28|^53300|CERT|^UNABLE_TO_/.test(effectiveStateOf(error) || codeOf(error)));
+  const specific =
+    // One host's rule must not hide that another has rejected the credentials, which are retried less often.
+    errors.find((error) => effectiveStateOf(error).startsWith("28") && !isRefusedByRule(error)) ??
+    errors.find((error) => /^28|^53300|CERT|^UNABLE_TO_/.test(effectiveStateOf(error) || codeOf(error)));
   const reasons = Array.from(failures, ([address, error]) => `${nameOf(address)}: ${messageOf(error)}`);
   const combined = specific ?? new Error(`no host is a writable primary (${reasons.join("; ")})`);
   if (new Set(errors.map(effectiveStateOf)).size > 1) partialFailures.add(combined);

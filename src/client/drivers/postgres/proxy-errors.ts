@@ -41,6 +41,15 @@ function isFromPostgres(error: unknown): boolean {
   return (Object(error) as Fields).routine !== undefined;
 }
 
+/**
+ * Whether PostgreSQL itself has refused a login without rejecting a password: for `NOLOGIN`, or by `pg_hba.conf`.
+ * A failed authentication can have the same SQLSTATE, but comes from `auth_failed`. Routines are never translated.
+ */
+export function isRefusedByRule(error: unknown): boolean {
+  const { routine } = Object(error) as Fields;
+  return sqlStateOf(error) === "28000" && (routine === "InitializeSessionUserId" || routine === "ClientAuthentication");
+}
+
 /** Whether a proxy reports a failure of its own. A statement that gets one may have run. */
 export function isProxyFailure(error: unknown): boolean {
   return !isFromPostgres(error) && /^(08|53300|57P|58000|XX000)/.test(sqlStateOf(error) ?? "");

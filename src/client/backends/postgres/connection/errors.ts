@@ -5,7 +5,12 @@ import { BlockedError } from "../../../connection/errors.ts";
 import { messageOf } from "../../../context/error-message.ts";
 import { authFailed, permissionDenied, unavailable } from "../../../drivers/errors.ts";
 import { isFromSomeHosts } from "../../../drivers/postgres/hosts.ts";
-import { effectiveStateOf, sqlStateOf, TOO_MANY_CONNECTIONS } from "../../../drivers/postgres/proxy-errors.ts";
+import {
+  effectiveStateOf,
+  isRefusedByRule,
+  sqlStateOf,
+  TOO_MANY_CONNECTIONS,
+} from "../../../drivers/postgres/proxy-errors.ts";
 import { FLUSH_DENIED, RAISED, SEALED } from "../sql/schema.ts";
 import { MAX_KEY_BYTES } from "../store/wire.ts";
 import { storeRemedy } from "./denials.ts";
@@ -78,8 +83,10 @@ export function isOverLimit(error: unknown): boolean {
   return effectiveStateOf(error) === TOO_MANY_CONNECTIONS;
 }
 
-/** The time between a rejected login and the next. */
-export const LOGIN_RETRY_MS = 30_000;
+/** Returns the time between a rejected login and the next. It is long if a pooler may count the rejection toward a ban. */
+export function loginRetryMs(rejection: unknown): number {
+  return isRefusedByRule(rejection) ? 1_000 : 30_000;
+}
 
 /** Whether the server or a pooler has rejected the user, the password or the client's address. */
 export function isRejectedLogin(error: unknown): boolean {
@@ -156,7 +163,7 @@ export function classify(error: unknown, server: string): QuorateError {
   if (isRejectedLogin(error)) {
     const remedy = "check the user, the password, and whether pg_hba.conf requires TLS";
     const isDelayed = failedLogins.has(error as object) && delaysLogins(error);
-    const retry = isDelayed ? ` (the client tries one login every ${LOGIN_RETRY_MS} ms)` : "";
+    const retry = isDelayed ? ` (the client tries one login every ${loginRetryMs(error)} ms)` : "";
     return authFailed(`${message}; ${remedy}${retry}`, error);
   }
   if (state === "53100") return failure("NO_SPACE", GrpcStatus.resourceExhausted, "free disk space on the server");

@@ -11,11 +11,12 @@ const NEVER = new Promise<never>(() => undefined);
 function setUp(password: () => unknown, clock = new ManualClock(), main?: Logins) {
   const logins = new Logins(clock, main);
   const followed = logins.follow(password);
-  const server = { isDown: false, loginMs: 0, attempts: 0, rejections: 0 };
+  const server = { isDown: false, loginMs: 0, attempts: 0, rejections: 0, refusal: null as Error | null };
   const login = async () => {
     server.attempts++;
     if (server.isDown) throw new Error("down");
     const given = await followed();
+    if (server.refusal !== null) throw server.refusal;
     if (server.loginMs > 0) await new Promise<void>((resolve) => clock.after(server.loginMs, resolve));
     if (given === "right") return;
     server.rejections++;
@@ -40,6 +41,39 @@ test("a stale password is tried once every 30 s, even by concurrent logins", asy
   assert.equal(server.rejections, 1);
   await keepTrying(120_000);
   assert.equal(server.rejections, 5);
+});
+
+/** The fields that PostgreSQL 15 and PgBouncer 1.18 send. The last row imitates a pooler that keeps the SQLSTATE. */
+for (const [cause, code, routine, message, seconds] of [
+  ["NOLOGIN", "28000", "InitializeSessionUserId", "Rolle »app« hat keine Berechtigung zum Einloggen", 1],
+  ["pg_hba.conf", "28000", "ClientAuthentication", "pg_hba.conf lehnt Verbindung ab", 1],
+  ["peer authentication", "28000", "auth_failed", "Peer-Authentifizierung für Benutzer »app« fehlgeschlagen", 30],
+  ["PgBouncer's auth_query", "08P01", undefined, "no such user", 30],
+  ["a pooler", "28000", undefined, 'role "app" is not permitted to log in', 30],
+] as const) {
+  test(`a login that ${cause} refuses is tried every ${seconds} s`, async () => {
+    const { server, attempt, keepTrying } = setUp(() => "right");
+    server.refusal = Object.assign(new Error(message), { code, severity: "FATAL", routine });
+    await keepTrying(30_000);
+    assert.equal(server.attempts, 30 / seconds);
+    server.refusal = null;
+    assert.equal(await attempt(), "accepted");
+  });
+}
+
+test("a refusal by a rule uses up no changed passwords, and a rejection after it waits 30 s", async () => {
+  let count = 0;
+  const { server, keepTrying } = setUp(() => `token ${count++}`);
+  server.refusal = Object.assign(new Error("no"), {
+    code: "28000",
+    severity: "FATAL",
+    routine: "ClientAuthentication",
+  });
+  await keepTrying(3_000);
+  assert.equal(server.attempts, 3);
+  server.refusal = null;
+  await keepTrying(20_000);
+  assert.equal(server.rejections, 3);
 });
 
 test("two changed passwords are tried at once, and an accepted one ends the wait", async () => {

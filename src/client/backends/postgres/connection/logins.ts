@@ -1,9 +1,11 @@
 /**
  * Limits the logins that a server rejects. A pooler may ban an address for them, and with it the instances that have the
- * right password: Supabase's does after 10 in 150 s. Any other failure is an outage, and delays no login.
+ * right password: Supabase's does after 10 in 150 s. If PostgreSQL itself refuses a login by a rule, as during a
+ * maintenance, the delay is short enough for the session to survive. Any other failure is an outage, and delays no login.
  */
 import type { Clock } from "../../../../environment.ts";
-import { delaysLogins, LOGIN_RETRY_MS } from "./errors.ts";
+import { isRefusedByRule } from "../../../drivers/postgres/proxy-errors.ts";
+import { delaysLogins, loginRetryMs } from "./errors.ts";
 
 /** How many changed passwords are tried without that wait. A token changes each time that it is generated. */
 const MAX_CHANGES = 2;
@@ -43,7 +45,8 @@ export class Logins {
     if (this.#rejection === null) return false;
     const now = this.#clock.now();
     const other = this.#main === undefined ? null : this.#main.#rejection;
-    return now < this.#rejection.retryAt || (other !== null && now < other.retryAt + PRECEDENCE_MS);
+    if (now < this.#rejection.retryAt) return true;
+    return other !== null && !isRefusedByRule(other.error) && now < other.retryAt + PRECEDENCE_MS;
   }
 
   /** Wraps a pool's password function, so that a changed password is noticed. */
@@ -94,7 +97,7 @@ export class Logins {
 
   #onRejected(error: unknown, isChange: boolean): void {
     const changes = (this.#rejection?.changes ?? 0) + (isChange ? 1 : 0);
-    const retryAt = this.#clock.now() + LOGIN_RETRY_MS;
+    const retryAt = this.#clock.now() + loginRetryMs(error);
     this.#rejection = { error, retryAt, password: this.#lastPassword?.value, changes };
   }
 
@@ -111,6 +114,8 @@ export class Logins {
   async #hasChanged(): Promise<boolean> {
     const [last, rejection] = [this.#lastPassword, this.#rejection];
     if (last === null || rejection === null || rejection.changes >= MAX_CHANGES) return false;
+    // Another password would not help, and would use up the changes.
+    if (isRefusedByRule(rejection.error)) return false;
     try {
       const password = await last.again();
       return password !== (this.#rejection ?? rejection).password;
