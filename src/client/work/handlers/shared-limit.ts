@@ -121,6 +121,17 @@ export class SharedSlots {
     return remove;
   }
 
+  /** Like `add`, for a claim without a reservation. Returns undefined if no slot is free. */
+  tryAdd(messageId: string): (() => void) | undefined {
+    const remove = this.add(messageId);
+    if (this.#needed > Math.min(this.concurrency, this.#held + this.#pool.free)) {
+      this.#unstarted.delete(messageId);
+      return undefined;
+    }
+    this.#take(Math.max(0, this.#needed - this.#held));
+    return remove;
+  }
+
   /** Frees what a scan has not used. Call it after `add`. */
   endClaim(claimed: number): void {
     const pool = this.#pool;

@@ -275,7 +275,9 @@ export class Fetcher implements ClaimControl {
   #releaseBuffered(): Promise<unknown> {
     const prefetched = this.#options.buffer.remove().filter(({ held }) => held);
     for (const { messageId } of prefetched) this.#options.rotation.recordReleased(messageId);
-    return Promise.all(prefetched.map((delivery) => delivery.unused().catch(() => undefined)));
+    // First, because releasing a prefetched suspect could let a waiting one start.
+    const waiting = this.#options.dispatcher.releaseWaiting();
+    return Promise.all([waiting, ...prefetched.map((delivery) => delivery.unused().catch(() => undefined))]);
   }
 
   #idleForEagerStart(reserved: number): IdlePartitions | null {

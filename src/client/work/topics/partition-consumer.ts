@@ -135,6 +135,16 @@ export class PartitionConsumer {
     this.#finishRelease();
   }
 
+  /** Requeues an in-flight suspect, and delivers only other messages until `resumeSuspects`. */
+  deferSuspects(entry: Entry): void {
+    if (this.#window !== null) this.#window.defersSuspects = true;
+    this.requeue(entry);
+  }
+
+  resumeSuspects(): void {
+    if (this.#window !== null) this.#window.defersSuspects = false;
+  }
+
   /**
    * Acknowledges a message. Resolves when the acknowledgement is committed.
    * @throws QuorateError `FENCED`

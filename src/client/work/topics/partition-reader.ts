@@ -74,7 +74,7 @@ export class PartitionReader {
   read(hasCapacity: boolean): Promise<void> | undefined {
     const window = this.#window;
     const now = this.#parts.store.clock.now();
-    const exempt = this.#parts.formsBatches ? window.inFlight : 0;
+    const exempt = (this.#parts.formsBatches ? window.inFlight : 0) + Math.min(window.deferredCount, MAX_WINDOW);
     if (window.size - exempt >= FULL) {
       for (const { offset, attempts } of window.park(now, hasCapacity, FULL / 2))
         if (attempts > 0) this.#state.counts.set(offset, attempts);

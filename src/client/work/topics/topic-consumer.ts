@@ -47,7 +47,7 @@ import { Membership } from "./membership.ts";
 import { formatOffset } from "./offset.ts";
 import { PartitionConsumer } from "./partition-consumer.ts";
 import { TopicMessage } from "./topic-message.ts";
-import type { Entry } from "./window.ts";
+import { type Entry, needsIsolation } from "./window.ts";
 
 /** Options of `TopicGroup.consumer`. */
 export interface TopicConsumerOptions {
@@ -366,12 +366,12 @@ export class TopicConsumer<T> implements AsyncDisposable {
     else this.#buffer.setBacklog(this.#held >= this.#options.prefetch);
   }
 
-  async #deliver(run: PartitionConsumer, entry: Entry): Promise<void> {
+  /** @param slot the isolation that the entry has waited for */
+  async #deliver(run: PartitionConsumer, entry: Entry, slot?: SuspectSlot): Promise<void> {
     const { decode, attempts } = this.#parts;
     let isSettled = false;
     let message: TopicMessage<T> | null = null;
     let freePayload: (() => void) | undefined;
-    let slot: SuspectSlot | undefined;
     const settled = (): void => {
       if (isSettled) return;
       isSettled = true;
@@ -388,11 +388,16 @@ export class TopicConsumer<T> implements AsyncDisposable {
         await this.#deadLetter(run, entry, before, `delivered ${before} times and never acknowledged`);
         return settled();
       }
-      // The window keeps only the suspects of one partition apart. A retry by this consumer follows no crash.
-      if (entry.isSuspect && entry.notBefore === 0) {
+      // The window keeps only the suspects of one partition apart.
+      if (slot === undefined && needsIsolation(entry)) {
         const isolation = before > 0 && entry.attempts >= attempts ? "exclusive" : "shared";
-        slot = requestSuspectSlot(run.claim, isolation, this.#buffer.signal);
-        if (slot.granted !== undefined) await slot.granted;
+        const requested = requestSuspectSlot(run.claim, isolation, this.#buffer.signal);
+        if (requested.granted !== undefined) {
+          entry.attempts = before;
+          void this.#awaitSlot(run, entry, requested);
+          return settled();
+        }
+        slot = requested;
       }
       const { c: chunks = 0 } = entry.record.envelope;
       if (chunks > 0 && this.#buffer.formsBatches) {
@@ -429,6 +434,22 @@ export class TopicConsumer<T> implements AsyncDisposable {
       this.#wake();
       this.#buffer.fail(error);
     }
+  }
+
+  /**
+   * Lets new messages pass a suspect until its slot is granted. If they then leave it no capacity, it gives the slot up,
+   * and requests another when they are settled.
+   */
+  async #awaitSlot(run: PartitionConsumer, entry: Entry, slot: SuspectSlot): Promise<void> {
+    run.deferSuspects(entry);
+    const isGranted = (await slot.granted) === true;
+    run.resumeSuspects();
+    const [next] = isGranted && !this.#buffer.isClosed && this.#held < this.#options.prefetch ? run.next(1) : [];
+    if (next !== entry) slot.end();
+    this.#wake();
+    if (next === undefined) return;
+    this.#held += 1;
+    await this.#deliver(run, next, next === entry ? slot : undefined);
   }
 
   async #deadLetter(

@@ -9,7 +9,7 @@
  *
  * The window decides which messages can be delivered. For each key, only the first unfinished message is eligible.
  * Messages that may have crashed a previous consumer are delivered one at a time, so that another crash is counted only
- * against the message that caused it.
+ * against the message that caused it. While they wait for the client's other suspects, later messages of other keys pass them.
  *
  * When keys that cannot continue fill the window, their messages are parked (`parked-keys.ts`). A key's messages in the
  * window always precede its parked ones.
@@ -47,6 +47,11 @@ export interface Entry {
   deliveredAt: number;
 }
 
+/** Whether the next attempt needs a slot of `../queue/store/last-attempts.ts`. A retry by this consumer follows no crash. */
+export function needsIsolation({ isSuspect, notBefore }: Entry): boolean {
+  return isSuspect && notBefore === 0;
+}
+
 /** Returns a value that messages with the same key share, and that is unique for a message without a key. */
 export function orderKeyOf(key: string | undefined, offset: ByteString): string {
   return key === undefined ? `-${offset}` : `+${key}`;
@@ -70,6 +75,8 @@ export interface Progress {
 
 export class Window {
   readonly parked: ParkedKeys = new ParkedKeys();
+  /** Whether `next` skips the messages that need isolation, and so the later ones of their keys. */
+  defersSuspects = false;
   #position: ByteString;
   #readUpTo: ByteString;
   /** The messages that have been read, in delivery order. One that is done stays here until that is committed. */
@@ -108,6 +115,15 @@ export class Window {
     return this.#inFlight;
   }
 
+  /** The number of messages that `next` skips because of `defersSuspects`. */
+  get deferredCount(): number {
+    return this.defersSuspects ? this.#entries.filter((entry) => this.#isDeferred(entry)).length : 0;
+  }
+
+  #isDeferred(entry: Entry): boolean {
+    return this.defersSuspects && entry.state === "waiting" && needsIsolation(entry);
+  }
+
   /** Returns true if `add` would park the entry behind the other parked messages of its key. */
   wouldPark({ orderKey, state }: Entry): boolean {
     return state !== "done" && this.parked.get(orderKey) !== undefined;
@@ -140,9 +156,10 @@ export class Window {
    */
   park(now: number, hasCapacity: boolean, atLeast: number): readonly Entry[] {
     const stuck = new Map<string, Entry[]>();
-    for (const { state, notBefore, deliveredAt, orderKey } of this.#entries) {
+    for (const entry of this.#entries) {
+      const { state, notBefore, deliveredAt, orderKey } = entry;
       const isSlow = state === "inFlight" && hasCapacity && now - deliveredAt >= SLOW_MS;
-      if (isSlow || (state === "waiting" && notBefore > now)) stuck.set(orderKey, []);
+      if (isSlow || this.#isDeferred(entry) || (state === "waiting" && notBefore > now)) stuck.set(orderKey, []);
     }
     if (stuck.size === 0) return [];
     const waiting = this.#entries.filter(
@@ -152,8 +169,9 @@ export class Window {
     for (const entry of waiting) stuck.get(entry.orderKey)?.push(entry);
     const removed = new Set<Entry>();
     for (const [orderKey, entries] of stuck) {
-      // A message whose stored count must still be corrected stays in memory, and so do those before it.
-      const tail = entries.slice(entries.findLastIndex((entry) => entry.attempts !== entry.storedAttempts) + 1);
+      // A message that is deferred, or whose stored count must still be corrected, stays in memory, and so do those before it.
+      const stays = (entry: Entry): boolean => this.#isDeferred(entry) || entry.attempts !== entry.storedAttempts;
+      const tail = entries.slice(entries.findLastIndex(stays) + 1);
       const [first, last] = [tail[0], tail.at(-1)];
       if (first === undefined || last === undefined) continue;
       if (!this.parked.park(orderKey, previousOffset(first.offset), last.offset, first.notBefore)) continue;
@@ -198,6 +216,7 @@ export class Window {
       const isFirst = key === undefined || !blocked.has(key);
       if (key !== undefined) blocked.add(key);
       if (!isFirst || entry.state === "inFlight" || entry.notBefore > now) continue;
+      if (this.#isDeferred(entry)) continue;
       if (this.#suspectsInFlight > 0 || (entry.isSuspect && this.#inFlight > 0)) break;
       entry.state = "inFlight";
       entry.deliveredAt = now;

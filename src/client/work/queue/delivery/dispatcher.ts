@@ -25,7 +25,7 @@ import { DEFAULT_PRIORITY } from "../store/send-options.ts";
 import type { ConsumerParts } from "./consumer-options.ts";
 import type { Deliverer, HeldMessage } from "./deliverer.ts";
 import { type GroupReceiver, runGroup } from "./message-group.ts";
-import { MAX_PARKED_GROUPS, type PrefetchWindow } from "./prefetch-window.ts";
+import { MAX_PARKED, PrefetchSlot, type PrefetchWindow } from "./prefetch-window.ts";
 
 export interface DispatcherOptions {
   readonly queue: Pick<
@@ -36,7 +36,7 @@ export interface DispatcherOptions {
   readonly deliverer: Pick<Deliverer<unknown>, "deliver">;
   readonly pause: Pick<PauseState, "isPaused">;
   readonly starts: Starts;
-  readonly rotation: Pick<Rotation, "recordGroupRepeats">;
+  readonly rotation: Pick<Rotation, "recordGroupRepeats" | "recordReleased">;
   /** Aborted when the consumer closes. */
   readonly signal: AbortSignal;
 }
@@ -44,6 +44,8 @@ export interface DispatcherOptions {
 export class Dispatcher {
   readonly #options: DispatcherOptions;
   readonly #payloads = new PayloadBudget();
+  /** The suspects that wait for their isolation. Each promise resolves when its suspect may start, or is released. */
+  readonly #waiting = new Map<SuspectSlot, Promise<unknown>>();
 
   constructor(options: DispatcherOptions) {
     this.#options = options;
@@ -59,11 +61,14 @@ export class Dispatcher {
         this.#startGroup(claimed);
         continue;
       }
-      const slot = this.#slotFor(claimed.claim, claimed.message, claimed.count);
-      if (slot?.granted !== undefined || this.#budgetedChunks(claimed.message) > 0)
-        void this.#startMessage(claimed, slot);
-      else if (slot !== null || queue.sharedSlots !== undefined) starting.push(this.#startMessage(claimed, slot));
-      else {
+      const isolation = this.#isolationOf(claimed.message, claimed.count);
+      const isBudgeted = this.#budgetedChunks(claimed.message) > 0;
+      if (isolation !== null || isBudgeted || queue.sharedSlots !== undefined) {
+        const prefetchSlot = new PrefetchSlot(window);
+        const slot = isolation === null ? null : this.#requestSlot(claimed.claim, isolation, prefetchSlot);
+        const started = this.#startMessage(claimed, prefetchSlot, slot);
+        if (slot?.granted === undefined && !isBudgeted) starting.push(started);
+      } else {
         const delivering = this.#options.deliverer.deliver(heldOf(claimed), this.#releaseSlot);
         if (delivering !== undefined) starting.push(delivering);
       }
@@ -73,25 +78,64 @@ export class Dispatcher {
     await Promise.all(starting);
   }
 
+  /** Returns the suspects that wait for their isolation to the queue. */
+  async releaseWaiting(): Promise<void> {
+    const waiting = [...this.#waiting];
+    for (const [slot] of waiting) slot.end();
+    await Promise.all(waiting.map(([, decided]) => decided));
+  }
+
   readonly #releaseSlot = (): void => this.#options.window.release();
 
-  async #startMessage(claimed: ClaimedMessage, slot: SuspectSlot | null): Promise<void> {
-    const { queue, window } = this.#options;
+  async #startMessage(claimed: ClaimedMessage, prefetchSlot: PrefetchSlot, slot: SuspectSlot | null): Promise<void> {
+    const { queue, rotation } = this.#options;
     const { claim, message } = claimed;
-    const freeSharedSlot = queue.sharedSlots?.add(message.messageId);
+    const { sharedSlots } = queue;
+    const partition = message.stored.envelope.l;
+    // No suspect has a slot of a shared limit while it waits, because other task types need those.
+    let freeSharedSlot = slot?.granted === undefined ? sharedSlots?.add(message.messageId) : undefined;
+    const takeSharedSlot = (): boolean => {
+      freeSharedSlot = sharedSlots?.tryAdd(message.messageId);
+      return sharedSlots === undefined || freeSharedSlot !== undefined;
+    };
     const onSettled = (): void => {
       freeSharedSlot?.();
+      // First, so that the next suspect finds the capacity.
+      prefetchSlot.release();
       slot?.end();
-      window.release();
     };
+    if (slot?.granted !== undefined && !(await this.#awaitSlot(slot, claim, partition, takeSharedSlot))) {
+      rotation.recordReleased(message.messageId);
+      return onSettled();
+    }
     try {
-      if (slot?.granted !== undefined) await slot.granted;
       await this.#deliver(heldOf(claimed), onSettled);
     } catch {
       // Release the claim, because it would otherwise block the message until the session ends.
-      await claim.drop([queue.layout.wake(message.stored.envelope.l)]);
+      await claim.drop([queue.layout.wake(partition)]);
       onSettled();
     }
+  }
+
+  /**
+   * Resolves with whether a suspect may start. If not, its claim is released, and it keeps its attempts and its position.
+   * Waiting for capacity instead would use up its isolation, and keep it from consumers that are free.
+   */
+  #awaitSlot(slot: SuspectSlot, claim: Claim, partition: number, tryStart = (): boolean => true): Promise<boolean> {
+    const { queue, pause } = this.#options;
+    const decide = async (): Promise<boolean> => {
+      const mayStart = (await slot.granted) === true && tryStart();
+      if (!mayStart) {
+        slot.end();
+        await claim.drop([queue.layout.wake(partition)]);
+      }
+      this.#waiting.delete(slot);
+      return mayStart;
+    };
+    if (pause.isPaused) slot.end();
+    const decided = decide();
+    this.#waiting.set(slot, decided);
+    return decided;
   }
 
   /** Rejects only if the consumer or the claim ends while a large payload waits for its budget. */
@@ -113,8 +157,8 @@ export class Dispatcher {
 
   #startGroup(group: ClaimedGroup): void {
     const { queue, window, pause, signal, starts, rotation } = this.#options;
-    const { claim } = group;
-    let isParked = false;
+    const { claim, partition } = group;
+    const prefetchSlot = new PrefetchSlot(window);
     const consumer: GroupReceiver = {
       deliver: ({ message, count, fence }, onSettled) => {
         // The group's claim outlives an attempt, so the attempt is fenced by the revision of its attempts key.
@@ -123,25 +167,23 @@ export class Dispatcher {
       },
       isClosing: () => signal.aborted || window.isStalled || pause.isPaused,
       park: () => {
-        isParked = window.tryPark();
-        if (isParked) return;
+        prefetchSlot.park();
+        if (prefetchSlot.isParked) return;
         logOf(queue.sessions.store.clock).warnOnce(
-          `${queue.description}: more than ${MAX_PARKED_GROUPS} keys wait for a retry or snooze in one consumer, so ` +
+          `${queue.description}: more than ${MAX_PARKED} keys wait for a retry or snooze in one consumer, so ` +
             "each further one delays other messages; add consumers, or shorten the delays",
           "QUORATE_WORKER_STALLED",
         );
       },
-      tryUnpark: () => {
-        // A group that could not be parked has blocked a slot for its whole delay.
-        if (!isParked) return false;
-        isParked = !window.tryUnpark();
-        return !isParked;
-      },
+      // A group that could not be parked has blocked a slot for its whole delay.
+      tryUnpark: () => prefetchSlot.isParked && prefetchSlot.tryUnpark(),
       recordRepeats: () => rotation.recordGroupRepeats(DEFAULT_PRIORITY),
       isolate: async (message, count) => {
-        const slot = this.#slotFor(claim, message, count);
-        if (slot?.granted !== undefined) await slot.granted;
-        return slot?.end ?? null;
+        const isolation = this.#isolationOf(message, count);
+        if (isolation === null) return null;
+        const slot = this.#requestSlot(claim, isolation, prefetchSlot);
+        if (slot.granted !== undefined) await this.#awaitSlot(slot, claim, partition);
+        return slot.end;
       },
       fetch: (write) => starts.fetch(1, (atOnce) => write(atOnce > 0)),
     };
@@ -150,15 +192,22 @@ export class Dispatcher {
       .catch((error: unknown) =>
         warnIfLasting(queue.sessions.store.clock, queue.description, "deliver a message group", error),
       )
-      .finally(() => (isParked ? window.removeParked() : window.release()));
+      .finally(() => prefetchSlot.release());
   }
 
-  #slotFor(claim: Claim, message: StoredMessage, count: ClaimedCount): SuspectSlot | null {
-    const isolation = mayHaveCrashed(count.prior, message.createRevision) ? this.#isolationOf(message, count) : null;
-    return isolation === null ? null : requestSuspectSlot(claim, isolation, this.#options.signal);
+  #requestSlot(claim: Claim, isolation: Isolation, prefetchSlot: PrefetchSlot): SuspectSlot {
+    const { queue, signal } = this.#options;
+    return requestSuspectSlot(claim, isolation, signal, {
+      queue: queue.layout.prefix,
+      park: () => prefetchSlot.park(),
+      tryUnpark: () => prefetchSlot.tryUnpark(),
+    });
   }
 
-  #isolationOf({ stored: { envelope, payload } }: StoredMessage, { prior }: ClaimedCount): Isolation | null {
+  /** Returns null unless the message is a suspect, and will be handled. */
+  #isolationOf({ stored, createRevision }: StoredMessage, { prior }: ClaimedCount): Isolation | null {
+    if (!mayHaveCrashed(prior, createRevision)) return null;
+    const { envelope, payload } = stored;
     const { lastAttempt, decode, rulesOf } = this.#options.queue;
     if (rulesOf === undefined) return isolationOf(prior, lastAttempt, false);
     // A large task's own limit is in chunks that are not read yet, so this attempt may be its last.

@@ -50,7 +50,7 @@ export interface GroupReceiver {
   recordRepeats(): void;
   /**
    * Delays a suspect as `../store/last-attempts.ts` describes, and returns a function that ends its slot. Returns null for
-   * other attempts.
+   * other attempts. It may release the group's claim instead.
    */
   isolate(message: StoredMessage, count: ClaimedCount): Promise<(() => void) | null>;
   /** Runs the write that precedes a delivery, and tells it whether a handler is free. */
@@ -138,6 +138,7 @@ export async function runGroup(
       // The queue is paused, or the message or the claim is gone. The next holder reads the group again.
       if (attempt === null) return "release";
       if (isInherited) endIsolation = await receiver.isolate(message, attempt.count);
+      if (!claim.held) return "release";
       const { promise, resolve } = Promise.withResolvers<Settlement>();
       await receiver.deliver(attempt, resolve);
       const settlement = await ctx.race(promise);

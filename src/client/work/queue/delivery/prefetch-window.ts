@@ -2,7 +2,8 @@
  * Flow control for a queue consumer: counts what it holds, and decides how much more it may claim.
  *
  * A claimed message or message group takes one slot until it is settled or released. A group that waits out a retry
- * delay is parked: it keeps its claim but frees its slot, so that it does not block other messages.
+ * delay is parked: it keeps its claim but frees its slot, so that it does not block other messages. So is a suspect that
+ * waits for its isolation (`../store/last-attempts.ts`).
  */
 import type { Clock } from "../../../../environment.ts";
 import type { ReceiveBuffer } from "../../handlers/receive-buffer.ts";
@@ -14,8 +15,8 @@ import type { Delivery } from "./delivery.ts";
  * briefly.
  */
 const TRIM_DELAY_MS = 10;
-/** Limits the size of a scan, which reads the claim and the marker of each parked group. */
-export const MAX_PARKED_GROUPS = 10_000;
+/** Limits the size of a scan, which reads each parked claim, and its message key or group marker. */
+export const MAX_PARKED = 10_000;
 
 export interface PrefetchWindowOptions {
   readonly clock: Clock;
@@ -34,7 +35,7 @@ export class PrefetchWindow {
   readonly #options: PrefetchWindowOptions;
   #capacity: number;
   #inFlight = 0;
-  #parkedGroups = 0;
+  #parked = 0;
   /** Set by the first `resize`. From then on the capacity may be exceeded for `TRIM_DELAY_MS`. */
   #isAdaptive = false;
   #isTrimScheduled = false;
@@ -85,25 +86,25 @@ export class PrefetchWindow {
     this.#options.onCapacity();
   }
 
-  /** Frees a group's slot. Returns false, and leaves the slot taken, if too many groups are parked. */
+  /** Frees a claim's slot. Returns false, and leaves the slot taken, if too many claims are parked. */
   tryPark(): boolean {
-    if (this.#parkedGroups >= MAX_PARKED_GROUPS) return false;
-    this.#parkedGroups += 1;
+    if (this.#parked >= MAX_PARKED) return false;
+    this.#parked += 1;
     this.release();
     return true;
   }
 
-  /** Takes a slot for a parked group. Returns false, and leaves the group parked, if none is free. */
+  /** Takes a slot for a parked claim. Returns false, and leaves the claim parked, if none is free. */
   tryUnpark(): boolean {
     if (this.#inFlight >= this.#capacity) return false;
-    this.#parkedGroups -= 1;
+    this.#parked -= 1;
     this.#inFlight += 1;
     return true;
   }
 
-  /** Records that a group ended while it was parked. */
+  /** Records that a claim ended while it was parked. */
   removeParked(): void {
-    this.#parkedGroups -= 1;
+    this.#parked -= 1;
   }
 
   /** Sets the capacity, and releases any surplus after a short delay. */
@@ -136,5 +137,36 @@ export class PrefetchWindow {
       this.#options.rotation.recordReleased(delivery.messageId);
       void delivery.unused().catch(() => undefined);
     }
+  }
+}
+
+/** The slot that one claim has acquired in a window, if the claim may be parked. */
+export class PrefetchSlot {
+  readonly #window: PrefetchWindow;
+  #isParked = false;
+
+  constructor(window: PrefetchWindow) {
+    this.#window = window;
+  }
+
+  get isParked(): boolean {
+    return this.#isParked;
+  }
+
+  /** Has no effect if too many claims are parked. */
+  park(): void {
+    this.#isParked ||= this.#window.tryPark();
+  }
+
+  /** Returns whether the claim has a slot afterwards. */
+  tryUnpark(): boolean {
+    this.#isParked &&= !this.#window.tryUnpark();
+    return !this.#isParked;
+  }
+
+  /** Call it once, when the claim has ended. */
+  release(): void {
+    if (this.#isParked) this.#window.removeParked();
+    else this.#window.release();
   }
 }
