@@ -6,8 +6,8 @@ import { assertFleetBudgets } from "./fleet-budget.ts";
 for (const [producers, perSecond, count, budgets] of [
   [1, 1, 10, { writes: 4.2, scans: 2.3, events: 3.3 }],
   [10, 1, 10, { writes: 4.2, scans: 2.3, events: 3.3 }],
-  [1, 500, 300, { requests: 4, events: 2.6 }],
-  [10, 500, 300, { requests: 4, events: 10.5 }],
+  [1, 500, 300, { requests: 4, events: 3 }],
+  [10, 500, 300, { requests: 4, events: 3.2 }],
 ] as const) {
   test(`${producers} producers of ${perSecond} tasks a second stay within their budgets with 1 to 100 workers`, (t) =>
     assertFleetBudgets(t, [1, 4, 100], { producers, perSecond, count, concurrency: 200 }, budgets));
