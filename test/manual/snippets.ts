@@ -25,14 +25,13 @@ export function isRunnable(page: string, { file, notRun }: Code): boolean {
 
 /**
  * Starts a store that lasts until the file's tests end. Returns a function that runs one snippet at a time, and checks its output.
- * @param options the options of `q`
  */
-export async function snippetRunner(options: object = {}): Promise<(page: string, snippet: Code) => Promise<void>> {
+export async function snippetRunner(): Promise<(page: string, snippet: Code) => Promise<void>> {
   const project = createProject();
   const endpoints = await freeUrl();
   const server = await start({ dataDir: join(project, "data"), listenClientUrls: [endpoints] });
   process.env["QUORATE_ENDPOINTS"] = endpoints;
-  const globals = `globalThis.endpoints = "${endpoints}"; globalThis.q = await (await import("quorate")).connect(endpoints, ${JSON.stringify(options)});`;
+  const globals = `globalThis.endpoints = "${endpoints}"; globalThis.q = await (await import("quorate")).connect(endpoints);`;
   after(async () => {
     process.chdir(root);
     await server.close();
@@ -54,7 +53,7 @@ export async function snippetRunner(options: object = {}): Promise<(page: string
     let printed: string;
     if (page === "README.md") printed = await runInChild(file, text);
     else if (/\bprocess\.(on|once|exit)\(|"node:test"/.test(code)) printed = await runInChild(file, globals + code);
-    else printed = await runHere(file, code, endpoints, options);
+    else printed = await runHere(file, code, endpoints);
     if (snippet.output !== null) assert.equal(printed, snippet.output.text);
   };
 }
@@ -66,8 +65,8 @@ async function runInChild(file: string, code: string): Promise<string> {
   return (await promisify(execFile)(process.execPath, [file], options)).stdout;
 }
 
-async function runHere(file: string, code: string, endpoints: string, options: object): Promise<string> {
-  await using q = await connect(endpoints, options);
+async function runHere(file: string, code: string, endpoints: string): Promise<string> {
+  await using q = await connect(endpoints);
   let printed = "";
   const log = (...values: unknown[]): void => {
     printed += `${format(...values)}\n`;

@@ -18,10 +18,10 @@ export interface Comparison {
 export async function compare(kind: Kind, seed: number, older: Version, newer: Version): Promise<Comparison> {
   const random = seeded(seed);
   const drawn = kind.draw(random);
+  // Only the releases up to 0.10 have this option. It is always drawn, so that a seed's other draws stay the same.
   const recommended = older.name === V0_7[0] ? "0.7" : "0.8";
   const drawnDefaults = random.pick([undefined, recommended, recommended]);
-  // The working tree has only the recommended behaviour, so the older version must have that too.
-  const defaults = newer.name === TREE ? recommended : drawnDefaults;
+  const defaults = newer.name === TREE ? undefined : drawnDefaults;
   // The fault is drawn last, so that a new one leaves the rest of each seed's deployment as it is.
   const deployment = { defaults, ...drawn, ...kind.drawFault?.(random, drawn) };
   const run = (version: Version, round: number): Promise<Outcome> =>

@@ -6,8 +6,7 @@ import { LATEST, missingHistory } from "../releases.ts";
 import { assertRuns, listedAs, releasedCode } from "./programs.ts";
 
 const skip = missingHistory(LATEST);
-// The release's manual tells every program to pass this option.
-const run = await snippetRunner({ defaults: "0.8" });
+const run = await snippetRunner();
 
 test(`the snippets of ${LATEST} run`, { skip }, async (t) => {
   const snippets = releasedCode().filter((code) => isRunnable(code.page, code));
