@@ -5,11 +5,10 @@ import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { waitingWorkflow } from "../../workflows/resumption-fixture.ts";
 import { storedUnder } from "../../workflows/store-faults.ts";
-import { checkOut, importEntryPoint, missingHistory } from "../releases.ts";
+import { importLatest, LATEST, missingHistory } from "../releases.ts";
 
-const RELEASE = "f562a48c5";
-const skip = missingHistory(RELEASE);
-const Old = skip ? undefined : (await importEntryPoint(checkOut(RELEASE, ["src", "package.json"]), "./core")).Quorate;
+const skip = missingHistory(LATEST);
+const Old = skip ? undefined : (await importLatest("./core")).Quorate;
 
 const KINDS = {
   queue: {

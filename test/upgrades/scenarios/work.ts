@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { setTimeout as sleep } from "node:timers/promises";
 import { collect, DECADES_MS, HOUR_MS, type Scenario, untilHanging, WAIT } from "./scenario.ts";
 
 /** Large enough to be stored in several chunks, each with different content. */
@@ -186,26 +185,8 @@ export const work: Readonly<Record<string, Scenario>> = {
       assert.equal(await q.schedules.delete(name), true);
     },
   },
-  // This scenario must be written last, so that the client disconnects right after it. A consumer that keeps running
-  // clears its inbox after 250 ms.
+  // Up to 0.11, a sender could hand a message to a consumer that had written an offer. This one has crashed with it.
   "queue-handoff": {
-    async write({ q, name }) {
-      const queue = q.queue(name);
-      const consumer = queue.consumer();
-      // On PostgreSQL, a sender reads its own client's offers at once only if another watch needs them.
-      collect(q.kv.watch({ prefix: `queue/${name}//f/` })).catch(() => undefined);
-      // A steady flow of messages to an idle consumer starts direct handoffs. The consumer crashes while it holds a
-      // message that was handed off.
-      for (let sent = 0; sent < 300; sent++) {
-        const received = consumer.receive(WAIT);
-        await sleep(30);
-        await queue.send(String(sent));
-        const [message] = await received;
-        if ((await q.kv.count({ prefix: `queue/${name}//f/m/` })) > 0) return String(sent);
-        await message?.ack();
-      }
-      assert.fail("no message was handed off");
-    },
     async resume({ q, name, saved }) {
       assert.deepEqual(labels(await take(q.queue(name).consumer(), 1)), [saved]);
       assert.equal((await q.queue(name).length()).ready, 0);
