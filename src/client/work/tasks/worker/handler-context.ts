@@ -1,7 +1,9 @@
 /** The object that a task handler receives. The worker uses only the `Attempt` behind it, so a handler may change any member. */
 import { asContext } from "../../../../shared/arguments/context.ts";
+import type { StepMethods } from "../../workflows/run/step-methods.ts";
 import type { RunningTask } from "../../workflows/run/workflow-context.ts";
 import { TASK_INFO, type TaskInfo } from "../state/task-info.ts";
+import type { TaskContext } from "../store/task-context.ts";
 import { RUN_ID, runIdOf } from "./run-id.ts";
 
 /** A private field would be out of reach through a proxy or `Object.create()`. */
@@ -18,7 +20,8 @@ export function attemptOf(value: unknown): unknown {
 }
 
 /** What a context forwards to. */
-interface Source<State> extends RunningTask<State> {
+interface Source<State> extends TaskContext<State>, Pick<RunningTask<State>, "continueWith"> {
+  readonly methods: StepMethods;
   /** Returns `fence`, and records that the handler has it. */
   takeFence(): bigint;
 }
@@ -40,44 +43,43 @@ const FENCE: PropertyDescriptor = {
   set: setterOf("fence"),
 };
 
+const OWN_MEMBERS = ["signal", "state", "info", "log", "continueWith"] as const;
+const STEP_MEMBERS = [
+  "step",
+  "sleep",
+  "receive",
+  "receiveRequest",
+  "call",
+  "spawn",
+  "race",
+  "onCancel",
+  "patched",
+  "hasStep",
+  "publish",
+  "append",
+] as const;
+
 class HandlerContext {
   static {
     asContext(this.prototype);
     // Inherited getters, because reading a member starts what it needs, and a spread must start nothing.
-    const names = [
-      "signal",
-      "state",
-      "info",
-      "step",
-      "sleep",
-      "receive",
-      "receiveRequest",
-      "call",
-      "spawn",
-      "race",
-      "onCancel",
-      "patched",
-      "hasStep",
-      "publish",
-      "append",
-      "log",
-      "continueWith",
-    ] as const;
-    for (const name of names) {
+    const forward = (name: string, memberOf: (source: Source<unknown>) => unknown): void => {
       Object.defineProperty(this.prototype, name, {
         configurable: true,
-        get(this: { readonly [ATTEMPT]?: RunningTask }) {
-          return this[ATTEMPT]?.[name];
+        get(this: { readonly [ATTEMPT]?: Source<unknown> }) {
+          return this[ATTEMPT] && memberOf(this[ATTEMPT]);
         },
         set: setterOf(name),
       });
-    }
+    };
+    for (const name of OWN_MEMBERS) forward(name, (source) => source[name]);
+    for (const name of STEP_MEMBERS) forward(name, ({ methods }) => methods[name]);
   }
 
   readonly [RUN_ID]: string | undefined;
   readonly [TASK_INFO]: TaskInfo;
 
-  constructor(source: RunningTask) {
+  constructor(source: Source<unknown>) {
     const { id, attempt, guard, dependencies, checkpoint, progress, heartbeat, effect } = source;
     Object.assign(this, { id, attempt, guard, dependencies, checkpoint, progress, heartbeat, effect });
     Object.defineProperty(this, "fence", FENCE);

@@ -25,7 +25,7 @@ export interface Settlement extends Conclusion {
 /** Call it when the attempt's steps are closed. */
 export function settlementOf(task: ClaimedTask, attempt: Attempt<unknown>, outcome: Outcome): Settlement {
   // An attempt records only its first abort, and the claim may have been lost since.
-  const abortedBy = task.delivery.held ? attempt.abortedBy : "lose";
+  const abortedBy = task.delivery.held ? (attempt.runState.abort?.event ?? null) : "lose";
   const ending = outcome.type === "throw" ? errorEventOf(task, attempt, outcome.thrown) : outcome.type;
   const { event, action } = conclude(ending, abortedBy, attempt.facts);
   return { event, action, task, attempt, outcome };

@@ -2,7 +2,6 @@
 
 import type { QuorateError } from "../../../../errors.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
-import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { ScopeUser } from "../../../context/guesses/async-scope.ts";
 import { inHandlerTime } from "../../../context/handler-time.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
@@ -13,17 +12,17 @@ import { timingTarget } from "../../../telemetry/meter.ts";
 import { traceProcess } from "../../../telemetry/tracing.ts";
 import type { ShutdownEvent } from "../../handlers/attempts/life-cycle.ts";
 import { yieldIfHeld } from "../../handlers/event-loop-share.ts";
-import type { Run } from "../../handlers/outages/outage.ts";
 import type { AdaptivePrefetch } from "../../queue/delivery/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { MAX_PAYLOAD_BYTES } from "../../storage/chunks.ts";
+import { isCached } from "../../workflows/run/state.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
 import { deadlinePassed, taskFailed, taskTimeout } from "../state/errors.ts";
 import { cancels, encodeJob } from "../state/format.ts";
 import { checkSize, type Job } from "../state/record.ts";
 import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
 import { isCipherError } from "../store/task-cipher.ts";
-import { Attempt, Continuation, type Handler } from "./attempt.ts";
+import { Attempt, type AttemptParts, Continuation, type Handler } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { decryptionErrorOf } from "./decryption-check.ts";
 import { KeyWaits } from "./key-waits.ts";
@@ -183,20 +182,23 @@ export class TaskRunner {
       // A drain that began during the reads above would neither count nor abort a handler that starts now.
       if (this.#parts.consumer.closing) return await task.handBack();
       // The task has only that run's steps, which cannot serve a replay.
-      if (cached !== undefined && (!cached.isCached || task.isCleaningUp)) return await task.handBack();
-      attempt = this.#attemptFor(task, run, checkpoint, cached);
+      if (cached !== undefined && (!isCached(cached.runState) || task.isCleaningUp)) return await task.handBack();
+      const onRefusal = (refusal: Refusal): number => this.#unavailable.refuse(task, run, refusal).delayMs ?? 0;
+      cached?.continueUnder(task, onRefusal);
+      attempt = cached ?? new Attempt(this.#partsFor(handler), task, checkpoint, onRefusal);
       cached = undefined;
+      this.#register(task, attempt);
       outage.onHandlerStart(run);
       const onEnded = this.#measure(task);
       let outcome: Outcome;
       try {
-        outcome = await this.#runHandler(delivery, attempt, handler);
+        outcome = await this.#runHandler(delivery, attempt);
       } catch (error) {
         // An aborted handler may throw any error, so the abort reason takes precedence.
         outcome = { type: "throw", thrown: attempt.reason ?? error };
       }
       onEnded();
-      const closing = attempt.closeSteps(outcome.type === "throw");
+      const closing = attempt.close(outcome.type === "throw" ? outcome : null);
       if (closing !== undefined) await closing;
       const settlement = settlementOf(task, attempt, outcome);
       this.#unavailable.onRunEnded(settlement, run);
@@ -249,28 +251,19 @@ export class TaskRunner {
     }
   }
 
-  #attemptFor(task: ClaimedTask, run: Run, checkpoint: ByteString | null, cached?: Attempt<unknown>): Attempt<unknown> {
-    const { id } = task.delivery.value;
-    const onRefusal = (refusal: Refusal): number => this.#unavailable.refuse(task, run, refusal).delayMs ?? 0;
-    cached?.continueUnder(task, onRefusal);
-    const attempt =
-      cached ??
-      new Attempt<unknown>({
-        worker: this.#parts,
-        task,
-        checkpoint,
-        dependencies: this.#dependencies,
-        isOutOfTime: task.onShutdown === "finish" ? () => false : this.#isOutOfTime,
-        onRefusal,
-        cache: this.cache,
-      });
+  #partsFor(handler: Handler): AttemptParts {
+    const [dependencies, isOutOfTime] = [this.#dependencies, this.#isOutOfTime];
+    return { worker: this.#parts, handler, dependencies, isOutOfTime, cache: this.cache };
+  }
+
+  #register(task: ClaimedTask, attempt: Attempt<unknown>): void {
+    const { id } = attempt;
     if (task.slot !== undefined) task.slot.user = attempt;
     this.asyncScope.retain();
     this.#running.set(id, attempt);
     this.#idleHandlers.watch();
     // It may have arrived after the steps were loaded.
     if (this.#resumer.hasNotices(id)) attempt.notify();
-    return attempt;
   }
 
   #forget(attempt: Attempt<unknown> | null): void {
@@ -334,7 +327,7 @@ export class TaskRunner {
   }
 
   /** Runs the handler until it returns or the attempt is aborted. A handler that ignores its signal is not awaited. */
-  #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>, handler: Handler): Promise<Outcome> {
+  #runHandler({ value }: Delivery<Job>, attempt: Attempt<unknown>): Promise<Outcome> {
     const destination = { system: "quorate", kind: "task", name: this.#parts.typeContext.type } as const;
     const message = { id: value.id, headers: value.trace, attempt: attempt.attempt };
     const onResult = (result: unknown): Outcome | Promise<Outcome> => {
@@ -343,10 +336,11 @@ export class TaskRunner {
       return { type: "return", result: attempt.encodeResult(result), returned: result };
     };
     const onError = (error: unknown): Outcome => {
-      if (attempt.suspension === null) throw error;
-      return { type: "suspend", suspension: attempt.suspension };
+      const { abort } = attempt.runState;
+      if (abort?.event !== "suspend") throw error;
+      return { type: "suspend", suspension: abort.suspension };
     };
-    const run = (): Promise<Outcome> => attempt.run(handler).then(onResult, onError);
+    const run = (): Promise<Outcome> => attempt.run().then(onResult, onError);
     return traceProcess(destination, message, () => inHandlerTime(this.#parts.typeContext.store.clock, run));
   }
 

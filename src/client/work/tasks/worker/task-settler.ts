@@ -15,13 +15,14 @@ import { CLOSED_IN_LAST_ATTEMPT, endsWithin } from "../../handlers/shutdown.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { valueOf } from "../../workflows/history/step-format.ts";
 import { describeKey, unstorable } from "../../workflows/messages/key-check.ts";
+import type { Postponement } from "../../workflows/run/state.ts";
 import { warnEffectsAfterCompletion } from "../../workflows/run/step-warnings.ts";
 import { completeCancellations } from "../changes/cancel.ts";
 import { Effects } from "../state/effects.ts";
 import { taskFailed } from "../state/errors.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import { decodeValue, type FinishedRecord, MAX_INLINE_BYTES } from "../state/record.ts";
-import type { Attempt, Postponement } from "./attempt.ts";
+import type { Attempt } from "./attempt.ts";
 import type { ClaimedTask } from "./claimed-task.ts";
 import { archiveCheckpoint, refusalToRead, shouldWait, warnPlainTaskFails } from "./decryption-check.ts";
 import type { FinishOptions } from "./finish.ts";
@@ -91,9 +92,9 @@ export class TaskSettler {
       case "snooze":
         return this.#yield(attempt, () => task.release({ type: "snooze", delayMs: snoozeDelayOf(thrown) ?? 0 }));
       case "postpone": {
-        const { postponement } = attempt;
-        assert(postponement !== null, "a task is postponed without a reason");
-        return this.#yield(attempt, () => this.#postpone(task, attempt, postponement));
+        const { abort } = attempt.runState;
+        assert(abort?.event === "postpone", "a task is postponed without a reason");
+        return this.#yield(attempt, () => this.#postpone(task, attempt, abort));
       }
       case "suspend":
         assert(outcome.type === "suspend", "a task is suspended without a wait");

@@ -45,14 +45,15 @@ export class UnavailableRuns {
 
   /** Call it before the next handler starts. Afterwards, `task.refused` is set only if the task waits because of a refusal. */
   onRunEnded({ task, attempt, outcome, action }: Settlement, run: Run): void {
-    const reason = action === "postpone" ? attempt.postponement?.reason : undefined;
+    const { abort } = attempt.runState;
+    const reason = action === "postpone" ? abort?.reason : undefined;
     let refusal = action === "snooze" && outcome.type === "throw" ? refusalIn(outcome.thrown) : undefined;
     if (reason !== undefined && needsOtherCodec(reason))
       refusal = refusalToRead(this.#parts.typeContext, attempt.id, reason);
     if (refusal !== undefined) return void this.refuse(task, run, refusal);
-    if (action !== "suspend" || attempt.suspension?.waits.some(({ kind }) => kind === "step") !== true)
-      task.refused = null;
-    if (attempt.abortedBy === null || action === "suspend") this.outage.succeed(run);
+    const waits = action === "suspend" && abort?.event === "suspend" ? abort.suspension.waits : [];
+    if (!waits.some(({ kind }) => kind === "step")) task.refused = null;
+    if (abort === null || action === "suspend") this.outage.succeed(run);
   }
 
   /** @param attempt null if the task was refused before its start */

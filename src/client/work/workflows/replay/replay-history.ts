@@ -91,7 +91,7 @@ class ReplayRun implements DryRun {
       },
     );
     const findings = this.#findingsOf(await this.#ending.promise);
-    await this.#attempt?.steps?.close();
+    await (this.#attempt?.steps ? this.#attempt.report({ type: "discard" }) : undefined);
     this.#hangTimer?.cancel();
     this.#blockTimer?.cancel();
     return findings;
@@ -106,9 +106,9 @@ class ReplayRun implements DryRun {
   }
 
   async #runHandler(): Promise<void> {
-    this.#attempt = this.#task.newAttempt();
+    this.#attempt = this.#task.newAttempt(this.#workflow.handler);
     this.onResult();
-    await this.#attempt.run(this.#workflow.handler);
+    await this.#attempt.run();
   }
 
   onCall(identity: StepIdentity, found: Step | undefined, promise: StepPromise<unknown>): void {

@@ -10,7 +10,7 @@ import { decodeOutcome, type StoredOutcome } from "../../tasks/store/dependencie
 import type { AnyTaskOptions } from "../../tasks/store/options.ts";
 import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import { TaskTypeState } from "../../tasks/store/type-state.ts";
-import { Attempt, type Handler } from "../../tasks/worker/attempt.ts";
+import { Attempt, type AttemptParts, type Handler } from "../../tasks/worker/attempt.ts";
 import { ClaimedTask } from "../../tasks/worker/claimed-task.ts";
 import { decryptionErrorOf } from "../../tasks/worker/decryption-check.ts";
 import type { TaskWorkerParts } from "../../tasks/worker/worker-parts.ts";
@@ -48,20 +48,15 @@ export class ReplayedTask extends ClaimedTask {
   }
 
   /** @throws QuorateError if a worker could not decrypt the task */
-  newAttempt(): Attempt<unknown> {
+  newAttempt(handler: Handler): Attempt<unknown> {
     const worker = this.#worker;
     const checkpoint = byteStringOfText(this.#history.checkpoint) || null;
     const undecryptable = decryptionErrorOf(worker.typeContext, this, checkpoint);
     if (undecryptable !== null) throw undecryptable;
     const outcomes = JSON.parse(this.#history.dependencies) as readonly StoredOutcome[];
-    return new Attempt({
-      worker,
-      task: this,
-      checkpoint,
-      dependencies: () => Promise.all(outcomes.map((each) => decodeOutcome(worker.typeContext, each))),
-      isOutOfTime: () => false,
-      onRefusal: () => 0,
-    });
+    const dependencies: AttemptParts["dependencies"] = () =>
+      Promise.all(outcomes.map((each) => decodeOutcome(worker.typeContext, each)));
+    return new Attempt({ worker, handler, dependencies, isOutOfTime: () => false }, this, checkpoint, () => 0);
   }
 }
 

@@ -3,12 +3,14 @@
  * without starting a step or ending a wait, until it has registered them again. If a deploy keeps the replay from getting
  * there, the cancellation waits for another handler: an unknown step may repeat an effect, and its result cannot be made up.
  */
+import type { QuorateError } from "../../../../errors.ts";
 import { isNonRetryableError } from "../../handlers/non-retryable.ts";
 import { endsWithin } from "../../handlers/shutdown.ts";
 import { changedPath } from "../../tasks/state/errors.ts";
 import { decodeCleanups, encodeCleanups } from "../history/cleanup-marker.ts";
 import { PATHS } from "../history/step-format.ts";
 import { PATH_RECHECK_MS, type PathGuard } from "./divergence/path-guard.ts";
+import type { PendingCalls } from "./pending-calls.ts";
 import type { Replay } from "./replay.ts";
 import type { Actions, StepCalls, StepHost } from "./run-parts.ts";
 import type { Scheduler } from "./scheduler.ts";
@@ -24,16 +26,15 @@ const SLOW_BRANCH_MS = 5_000;
 type Cleanup = StepFunction & TaskStepOptions & { readonly name: string };
 
 export interface CleanupRunner extends AttemptRunner, Pick<StepCalls, "mark"> {
-  readonly host: AttemptRunner["host"] & Pick<StepHost, "timeoutMs" | "postpone">;
+  readonly host: AttemptRunner["host"] & Pick<StepHost, "runState" | "report" | "timeoutMs" | "postpone">;
   readonly scheduler: AttemptRunner["scheduler"] & Pick<Scheduler, "wake">;
   readonly results: AttemptRunner["results"] & Pick<StepResults, "copies">;
   readonly functions: Pick<StepFunctions, "run" | "caller">;
   readonly replay: Pick<Replay, "isBehind" | "unreached" | "unknownCall" | "ignore">;
-  readonly guard: Pick<PathGuard, "tryOtherInput" | "advice">;
-  readonly isCleaning: boolean;
-  replayOnly(isComplete: () => boolean, containsRefusal: (refusal: Error) => boolean): Promise<void>;
-  whenIdle(): Promise<void>;
-  endReplay(reason: Error): void;
+  readonly guard: Pick<PathGuard, "turnOff" | "tryOtherInput" | "advice">;
+  readonly pending: AttemptRunner["pending"] & Pick<PendingCalls, "isAnyAwaited">;
+  containsRefusal: ((refusal: QuorateError) => boolean) | null;
+  whenIdle(isReady: () => boolean): Promise<void>;
   callCleanup(name: string, actions: Actions): Promise<unknown>;
   isStoredFailure(thrown: unknown): boolean;
 }
@@ -42,7 +43,6 @@ export class Cleanups {
   readonly #runner: CleanupRunner;
   readonly #registered: Cleanup[] = [];
   readonly #storedCount: number;
-  #isCancelled = false;
   /** The first refusal of the replay, and then of the running cleanup step. */
   #refusal: Error | null = null;
 
@@ -53,12 +53,12 @@ export class Cleanups {
 
   /** Whether the task is cancelled, and an earlier run has registered more cleanup steps than this one. */
   get isBehind(): boolean {
-    return this.#isCancelled && this.#registered.length < this.#storedCount;
+    return this.#runner.host.runState.isCleanup && this.#registered.length < this.#storedCount;
   }
 
   /** Whether no earlier run has registered the next cleanup step. */
   get isNextNew(): boolean {
-    return !this.#isCancelled && this.#registered.length >= this.#storedCount;
+    return !this.#runner.host.runState.isCleanup && this.#registered.length >= this.#storedCount;
   }
 
   register(cleanup: Cleanup): void {
@@ -72,25 +72,26 @@ export class Cleanups {
     this.#runner.scheduler.wake();
   }
 
-  /**
-   * @param onReplayed aborts the handler's signal, and returns the reason
-   * @throws what the handler throws before it has registered all cleanup steps; the error of the first that fails
-   */
-  async run(handler: () => unknown, onReplayed: () => Error): Promise<void> {
-    this.#isCancelled = true;
+  /** @throws what the handler throws before it has registered all cleanup steps; the error of the first that fails */
+  async run(handler: () => unknown): Promise<void> {
     const runner = this.#runner;
     const { log, typeContext, delivery } = runner.parts;
     const { count, startedAfter = log.loaded.at(-1)?.started ?? 0 } = decodeCleanups(log.data.get(PATHS.cleanups));
     await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count, startedAfter })]]));
     runner.replay.ignore(({ started }) => started > startedAfter);
     const isComplete = (): boolean => this.#registered.length >= Math.max(1, count);
-    const containsRefusal = (refusal: Error): boolean => {
-      if (runner.isCleaning && runner.functions.caller.is === "handler") return true;
-      if (!runner.isCleaning && (this.isBehind || this.#obstacle(startedAfter) !== undefined)) return false;
+    runner.containsRefusal = (refusal) => {
+      const isCleaning = runner.host.runState.stage === "cleaning";
+      if (isCleaning && runner.functions.caller.is === "handler") return true;
+      if (!isCleaning && (this.isBehind || this.#obstacle(startedAfter) !== undefined)) return false;
       this.#refusal ??= refusal;
       return true;
     };
-    const replayed = runner.replayOnly(() => isComplete() || this.#refusal !== null, containsRefusal);
+    runner.guard.turnOff();
+    // The handler needs a result that is not stored, or has got them all.
+    const replayed = runner.whenIdle(
+      () => runner.pending.isAnyAwaited || ((isComplete() || this.#refusal !== null) && !runner.replay.isBehind),
+    );
     const ended = new Promise((resolve) => resolve(handler())).catch((error: unknown) => {
       // No replay gets past the error of a stored step.
       if (runner.isStoredFailure(error) || this.#refusal !== null) return;
@@ -101,7 +102,8 @@ export class Cleanups {
     });
     await Promise.race([replayed, ended]);
     // A cleanup may need the result of a step that finished after another branch had failed.
-    await runner.whenIdle();
+    runner.scheduler.wake();
+    await runner.whenIdle(() => true);
     if (this.#obstacle(startedAfter) !== undefined) {
       const timeoutMs = Math.min(SLOW_BRANCH_MS, runner.host.timeoutMs / 4);
       await endsWithin(typeContext.store.clock, ended, { timeoutMs, signal: runner.host.signal });
@@ -110,13 +112,13 @@ export class Cleanups {
     if (obstacle !== undefined) {
       if (runner.guard.tryOtherInput()) return;
       warnCleanupBlocked(typeContext, delivery.value.id, obstacle);
-      runner.endReplay(onReplayed());
+      void runner.host.report({ type: "replayed" });
       const problem = `its cleanup cannot start, because its replay ${obstacle}. ${runner.guard.advice}`;
       return runner.host.postpone(changedPath(problem), PATH_RECHECK_MS);
     }
     const cleanups = this.#registered.toReversed();
     if (cleanups.length < count) warnCleanupsMissing(typeContext, delivery.value.id, cleanups.length, count);
-    runner.endReplay(onReplayed());
+    void runner.host.report({ type: "replayed" });
     // A replay can get further than any run before it. The next one must finish what this one begins.
     if (cleanups.length > count)
       await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count: cleanups.length, startedAfter })]]));

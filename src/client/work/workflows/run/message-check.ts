@@ -27,7 +27,8 @@ const NOT_STORED = "";
 type MessageActions = Pick<Actions, "checkMessage" | "parsedOf" | "decode">;
 
 export interface MessageRunner extends Pick<StepCalls, "parts" | "isClosed"> {
-  readonly scheduler: Pick<Scheduler, "takesMessages" | "notify">;
+  readonly scheduler: Pick<Scheduler, "notify">;
+  readonly takesMessages: boolean;
 }
 
 export function messageActions(runner: MessageRunner, name: string, isRequest: boolean): MessageActions {
@@ -65,7 +66,7 @@ export function messageActions(runner: MessageRunner, name: string, isRequest: b
       output = distinct(await parseInput(schema, value, description), step);
     } catch (error) {
       if (!hasCode(error, "INVALID_ARGUMENT")) throw error;
-      if (runner.isClosed || !scheduler.takesMessages) return;
+      if (runner.isClosed || !runner.takesMessages) return;
       const reason = (error as Error).message.slice(0, MAX_REASON_LENGTH);
       warnInvalid(parts, { name, id: message.id, reason, isRequest });
       if (!isRequest) return log.skip(path);

@@ -8,10 +8,12 @@ import type { Effects } from "../../tasks/state/effects.ts";
 import type { Job, StepKind, Suspension } from "../../tasks/state/record.ts";
 import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import type { Step, StepIdentity, StepWrites } from "../history/step-format.ts";
+import type { RunEvent } from "./advance.ts";
 import type { Completions } from "./completions.ts";
 import type { ParsedInput } from "./divergence/parsed-input.ts";
 import type { TaskStepFailed } from "./failure-event.ts";
 import type { StepPromise } from "./guesses/step-promise.ts";
+import type { RunState } from "./state.ts";
 import type { StepLog } from "./step-log.ts";
 import type { StepPolicy } from "./step-policy.ts";
 
@@ -37,11 +39,13 @@ export interface RetryLimits {
 
 /** What the steps need of their attempt. */
 export interface StepHost {
+  readonly runState: RunState;
   readonly signal: AbortSignal;
   readonly effectList: Effects;
   /** The shorter of `runMs` and `heartbeatMs`. */
   readonly timeoutMs: number;
   readonly parsedInput: ParsedInput | null;
+  report(event: RunEvent): Promise<void> | undefined;
   heartbeat(): void;
   /** Adds a log line that is not part of a replay. */
   addLogLine(values: readonly unknown[], step: string | undefined): void;
@@ -56,8 +60,8 @@ export interface StepHost {
   postpone(reason: QuorateError, delayMs: number): void;
   /** Tells the worker that a step cannot run now. Returns how long the step must wait, at least. */
   onRefusal(refusal: Refusal): number;
-  /** @param state undefined if the run cannot continue after this suspension */
-  suspend(suspension: Suspension, state?: { readonly isCertain: boolean }): void;
+  /** @param rest undefined if the steps cannot continue after this suspension */
+  suspend(suspension: Suspension, rest?: { readonly isCertain: boolean }): void;
   /** Reports that the handler has used its run. If that is cached, it ends, because the task is suspended. */
   onUse(): void;
 }

@@ -48,6 +48,7 @@ export interface SchedulerParts {
   readonly timeoutMs: number;
   /** See `StepRunner`. */
   readonly isFinishing: () => boolean;
+  readonly takesMessages: () => boolean;
   /** Whether no `Backoff` may end in this run, so that the task's next start applies its rates and pauses. */
   readonly defersRetries: () => boolean;
   readonly onOverdueRetry: (step: Step) => void;
@@ -73,8 +74,6 @@ interface Result {
 export class Scheduler {
   /** The number of results that were handed over. */
   round = 0;
-  /** False once the messages belong to the task's next run. */
-  takesMessages = true;
   /** False if the handler waits in its worker, as `checkWorkflow` needs for a run without replays. */
   maySuspend = true;
   #parts: SchedulerParts;
@@ -447,7 +446,7 @@ export class Scheduler {
   #isLive({ step: { kind }, call }: Wait): boolean {
     const { promise } = call;
     if (kind === "step" || this.#reserved.has(call)) return !promise.hasLost;
-    return promise.isAwaited && (kind !== "receive" || this.takesMessages);
+    return promise.isAwaited && (kind !== "receive" || this.#parts.takesMessages());
   }
 
   #isWorthSuspending(waits: readonly Wait[], now: number): boolean {

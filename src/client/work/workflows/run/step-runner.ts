@@ -28,6 +28,7 @@ import { Replay } from "./replay.ts";
 import { RunActivity } from "./run-activity.ts";
 import type { Actions, Call, Finish, StepCalls, StepHost, StepRunnerParts } from "./run-parts.ts";
 import { Scheduler } from "./scheduler.ts";
+import { isActive, isClosed, type Stage, startsSteps } from "./state.ts";
 import { StepFunctions } from "./step-functions.ts";
 import { warnDeferredRetry } from "./step-policy.ts";
 import { StepResults } from "./step-results.ts";
@@ -46,7 +47,7 @@ export class StepRunner implements StepCalls {
   readonly guard: PathGuard;
   #activity = new RunActivity();
   readonly #unmarked: UnmarkedRun | null;
-  readonly #lateWork: LateWork;
+  readonly lateWork: LateWork;
   readonly refusals: Refusals;
   readonly #lostReceives: LostReceives | null;
   readonly #retried: RetriedOrder | null;
@@ -60,16 +61,10 @@ export class StepRunner implements StepCalls {
   /** The last write of a run that has left steps without an outcome. */
   #recording: Promise<unknown> | undefined;
   #calls = 0;
-  /** See `replayOnly`. */
-  #containsRefusal: ((refusal: QuorateError) => boolean) | null = null;
+  /** Returns true if a refusal need not end the run. It is set in a cleanup, where only cleanup steps can start. */
+  containsRefusal: ((refusal: QuorateError) => boolean) | null = null;
+  /** See `whenIdle`. */
   #onIdle: (() => void) | null = null;
-  #isHandingOver = false;
-  #awaitsSteps = false;
-  /**
-   * After a return, the steps that the handler has called may still start. After a throw, they may only finish. The
-   * handler of a cancelled task is only `replaying`, and then `cleaning` runs the cleanup steps.
-   */
-  #state: "running" | "replaying" | "cleaning" | "returned" | "thrown" | "closed" = "running";
 
   constructor(parts: StepRunnerParts, host: StepHost, holds: HoldScope<StepPromise<unknown>>) {
     const { typeContext, log, resumedAt } = parts;
@@ -92,22 +87,26 @@ export class StepRunner implements StepCalls {
       resumedAt,
       timeoutMs: host.timeoutMs,
       isFinishing: () => this.isFinishing,
+      takesMessages: () => this.takesMessages,
       defersRetries: () => this.#mayLeave && parts.retryLimits?.needsNewRun() === true,
       onOverdueRetry: ({ name }) => warnDeferredRetry(typeContext, parts.delivery.value.id, name),
-      suspensionDelayMs: () => this.#lateWork.delaySuspension(this.#calls),
+      suspensionDelayMs: () => this.lateWork.delaySuspension(this.#calls),
       prepareSuspension: () =>
-        this.#state === "running" || this.isFinishing ? this.results.prepareSuspension(this.replay.lastResult) : null,
+        this.#stage === "running" || this.isFinishing ? this.results.prepareSuspension(this.replay.lastResult) : null,
       onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
       onDrained: (hasLiveWaits) => {
         this.guard.onDrained(hasLiveWaits);
         this.#storeLosses();
         if (host.parsedInput?.isTrial === true && !this.guard.isHolding) this.#markInput();
       },
-      onIdle: () => this.#onIdle?.(),
+      onIdle: () => {
+        this.#onIdle?.();
+        void host.report({ type: "idle" });
+      },
       onError,
     });
     const { scheduler } = this;
-    this.#lateWork = new LateWork(parts, scheduler, isClosed);
+    this.lateWork = new LateWork(parts, scheduler, isClosed);
     this.#lostReceives = parts.dryRun ? null : new LostReceives(log);
     this.#retried = RetriedOrder.of({ log, host, scheduler });
     const results = new StepResults({
@@ -136,7 +135,7 @@ export class StepRunner implements StepCalls {
     const functions = new StepFunctions(parts, host, results, { fromStep }, holds.handler, unmarked);
     this.results = results;
     this.functions = functions;
-    const isCleaning = (): boolean => this.isCleaning;
+    const isCleaning = (): boolean => this.#stage === "cleaning";
     this.refusals = new Refusals({ parts, host, scheduler, functions, results, isClosed, isCleaning, onError });
     this.outputs = new OutputCalls({
       parts,
@@ -162,62 +161,58 @@ export class StepRunner implements StepCalls {
     return this.#activity;
   }
 
-  get isClosed(): boolean {
-    return this.#state === "closed";
+  get #stage(): Stage {
+    return this.host.runState.stage;
   }
 
-  get isCleaning(): boolean {
-    return this.#state === "cleaning";
+  get isClosed(): boolean {
+    return isClosed(this.host.runState);
   }
 
   /** The claim may have been lost while the event loop was blocked. */
   get mayStart(): boolean {
-    return this.parts.delivery.held && (this.#isActive || this.#state === "returned");
+    return this.parts.delivery.held && startsSteps(this.host.runState);
   }
 
   /** Whether the handler has returned, and its result may have to wait for the retries of steps that it has not awaited. */
   get isFinishing(): boolean {
-    return this.#awaitsSteps && this.activity.hasBackedOff;
+    return this.#stage === "finishing" && this.activity.hasBackedOff;
   }
 
-  get #isActive(): boolean {
-    return this.#state === "running" || this.#state === "cleaning";
+  /** False once the messages belong to the task's next run. */
+  get takesMessages(): boolean {
+    return this.host.runState.ending !== "continued";
   }
 
-  /** Returns true if a drain would probably interrupt another step. The task is then handed over when its other steps have ended. */
+  /** Returns true if a drain would probably interrupt another step. */
   leavesToNextWorker(): boolean {
-    if (!this.#isActive || !this.host.isOutOfTime(this.functions.longestMs)) return false;
-    this.#isHandingOver = true;
-    this.#onIdle = () => this.host.handOver();
+    if (!isActive(this.host.runState) || !this.host.isOutOfTime(this.functions.longestMs)) return false;
+    void this.host.report({ type: "outOfTime" });
     return true;
   }
 
   /**
-   * Called when the handler has returned. Resolves when the steps that it has left running are stored, apart from those
-   * that may have lost a race. Rejects if a step has failed, and nothing has handled that.
+   * Resolves when the steps that the handler has left running at its return are stored, apart from those that may have
+   * lost a race. Rejects if a step has failed, and nothing has handled that.
    */
   async onReturn(): Promise<void> {
-    this.#lateWork.onWork();
+    this.lateWork.onWork();
     this.guard.onEnd("returned");
-    if (this.#state !== "running") return;
-    this.#state = "returned";
+    if (this.isClosed) return;
     this.replay.moveOn();
-    this.#awaitsSteps = true;
     await this.functions.settled(false);
-    this.#awaitsSteps = false;
-    if (this.#isHandingOver) return this.host.handOver();
+    void this.host.report({ type: "stepsFinished" });
+    if (this.host.runState.isHandingOver) return;
     const handing = this.results.failuresHanded();
     if (handing !== null) await handing;
     this.results.recordReturn();
   }
 
-  /** Like `onReturn`. It also waits for the other branches, so that the next attempt neither overlaps nor repeats them. */
+  /** Like `onReturn`, for a failure. It also waits for the other branches. */
   async onThrow(thrown: unknown): Promise<void> {
-    this.#lateWork.onWork();
+    this.lateWork.onWork();
     this.guard.onThrow(thrown);
-    if (this.#state === "closed") return;
-    this.#state = "thrown";
-    this.#onIdle = null;
+    if (this.isClosed) return;
     this.scheduler.endPauses();
     // An error that directly follows one of these is a timeout or a request to stop.
     const { lastKind } = this.results;
@@ -228,10 +223,9 @@ export class StepRunner implements StepCalls {
   }
 
   /** Stores the starts of the unfinished steps and nothing after them, and resolves when no write is in flight. */
-  async close(): Promise<void> {
+  async close(commits: boolean): Promise<void> {
     this.scheduler.stop();
-    this.functions.effects.close(this.#state === "returned" && !this.#awaitsSteps && !this.#isHandingOver);
-    this.#state = "closed";
+    this.functions.effects.close(commits);
     this.guard.turnOff();
     this.guard.paced.close();
     this.parts.completions.close();
@@ -241,33 +235,13 @@ export class StepRunner implements StepCalls {
     await this.parts.log.flush();
   }
 
-  /**
-   * Gives the handler of a cancelled task only stored results. Resolves when it needs another, or has got them all and `isComplete`.
-   * @param containsRefusal returns true if a refusal need not end the run, in which only cleanup steps can start
-   */
-  replayOnly(isComplete: () => boolean, containsRefusal: (refusal: QuorateError) => boolean): Promise<void> {
-    this.#containsRefusal = containsRefusal;
-    if (!this.isClosed) this.#state = "replaying";
-    this.guard.turnOff();
+  /** Resolves the next time that no step, result or request is outstanding, and `isReady`. It replaces an earlier call. */
+  whenIdle(isReady: () => boolean): Promise<void> {
     return new Promise((resolve) => {
       this.#onIdle = () => {
-        if (this.pending.isAnyAwaited || (isComplete() && !this.replay.isBehind)) resolve();
+        if (isReady()) resolve();
       };
     });
-  }
-
-  /** Resolves when a replay has got the stored results of all the calls that it has made. */
-  whenIdle(): Promise<void> {
-    this.scheduler.wake();
-    return new Promise((resolve) => (this.#onIdle = resolve));
-  }
-
-  /** Rejects the handler's calls from now on. */
-  endReplay(reason: Error): void {
-    if (this.isClosed) return;
-    this.#state = "cleaning";
-    this.#onIdle = null;
-    this.pending.rejectAll(() => reason);
   }
 
   /** Whether `thrown` is the error of a stored step, which every later attempt would throw again. */
@@ -305,10 +279,10 @@ export class StepRunner implements StepCalls {
     const promise = this.#newPromise();
     try {
       this.refuseInStep(method, actions.caller);
-      this.#lateWork.onWork();
+      this.lateWork.onWork();
       this.host.onUse();
       this.guard.paced.onLateCall(name);
-      if (this.#state === "running" || this.#state === "replaying") {
+      if (this.#stage === "running" || this.#stage === "replaying") {
         stepName(name, `task.${method}`, "name");
         this.#match(kind, kind === "step" && method !== kind ? `${method}: ${name}` : name, actions, promise);
       } else this.pending.addUnstarted(promise);
@@ -321,7 +295,7 @@ export class StepRunner implements StepCalls {
 
   callCleanup(name: string, actions: Actions): Promise<unknown> {
     const promise = this.#newPromise();
-    if (this.#state === "cleaning") this.#match("step", `onCancel: ${name}`, actions, promise);
+    if (this.#stage === "cleaning") this.#match("step", `onCancel: ${name}`, actions, promise);
     return promise;
   }
 
@@ -352,18 +326,27 @@ export class StepRunner implements StepCalls {
   /** Stores a marker before any later step starts. */
   mark(path: ByteString, value: ByteString): void {
     this.host.onUse();
-    if (this.#state !== "running") return;
-    if (this.guard.isHolding) return this.guard.hold(() => this.mark(path, value));
-    this.#markInput();
-    this.#storing = Promise.all([this.#storing, this.parts.log.put(new Map([[path, value]]))]);
-    this.scheduler.perform(this.#storing);
+    if (this.#stage === "running") this.#storeMarkers([[path, value]]);
   }
 
   #markInput(): void {
+    if (this.#stage === "running") this.#storeMarkers([]);
+    // Taking the marker reports which output of the schema a trial has confirmed.
+    else if (!this.isClosed) this.host.takeInputMarker();
+  }
+
+  /** The marker of the input precedes all others. */
+  #storeMarkers(markers: readonly (readonly [ByteString, ByteString])[]): void {
     if (this.isClosed) return;
-    if (this.guard.isHolding) return this.guard.hold(() => this.#markInput());
-    const marker = this.host.takeInputMarker();
-    if (marker !== undefined) this.mark(PATHS.input, marker);
+    if (this.guard.isHolding) return this.guard.hold(() => this.#storeMarkers(markers));
+    const input = this.host.takeInputMarker();
+    if (input !== undefined) markers = [[PATHS.input, input], ...markers];
+    for (const marker of markers) this.#storeFirst(this.parts.log.put(new Map([marker])));
+  }
+
+  #storeFirst(writing: Promise<unknown>): void {
+    this.#storing = Promise.all([this.#storing, writing]);
+    this.scheduler.perform(this.#storing);
   }
 
   #newPromise(): StepPromise<unknown> {
@@ -398,13 +381,13 @@ export class StepRunner implements StepCalls {
     const call = newCall(this.parts.typeContext.codec, name, actions, promise, this.scheduler.round);
     this.host.heartbeat();
     this.pending.add(promise);
-    if (kind === "receive" && this.#lastReceives.add(name, call) && this.#state === "running")
+    if (kind === "receive" && this.#lastReceives.add(name, call) && this.#stage === "running")
       this.refusals.onOvertakenReceive(name);
     this.parts.dryRun?.onCall(identity, found, promise);
     this.guard.onCall(identity, found);
-    if (this.#state === "running") this.refusals.onCall(identity, call);
-    if (this.isClosed || this.#retried?.admits(identity, found, call, this.#state === "running") === false) return;
-    const decision = decide(found, this.#state === "replaying" ? "cancelled" : this.parts.dryRun ? "dry" : "live");
+    if (this.#stage === "running") this.refusals.onCall(identity, call);
+    if (this.isClosed || this.#retried?.admits(identity, found, call, this.#stage === "running") === false) return;
+    const decision = decide(found, this.#stage === "replaying" ? "cancelled" : this.parts.dryRun ? "dry" : "live");
     switch (decision.action) {
       case "replay":
         this.functions.effects.restore(decision.step);
@@ -468,7 +451,7 @@ export class StepRunner implements StepCalls {
     };
     const check = (): Promise<void> => {
       const isNewWait = step.kind !== "step" && actions.isSpawn !== true && !this.parts.log.data.has(PATHS.step(step));
-      const lock = isNewWait && this.#state === "running" ? this.pending.lockAround(call.promise) : undefined;
+      const lock = isNewWait && this.#stage === "running" ? this.pending.lockAround(call.promise) : undefined;
       if (lock !== undefined) return Promise.resolve(this.refusals.onWaitUnderLock(step, lock.what));
       return checkStepKeys(typeContext, delivery.value.id, step)?.then(start, refuse) ?? start();
     };
@@ -491,15 +474,13 @@ export class StepRunner implements StepCalls {
   }
 
   #storeLosses(): void {
-    if (this.#lostReceives === null || this.#state !== "running" || this.guard.isHolding) return;
+    if (this.#lostReceives === null || this.#stage !== "running" || this.guard.isHolding) return;
     const writing = this.#lostReceives.store();
-    if (writing === null) return;
-    this.#storing = Promise.all([this.#storing, writing]);
-    this.scheduler.perform(this.#storing);
+    if (writing !== null) this.#storeFirst(writing);
   }
 
   async storeWait(step: Step, call: Call): Promise<void> {
-    if (this.#state !== "running") return;
+    if (this.#stage !== "running") return;
     const stored = this.#lostReceives && step.kind === "receive" ? { ...step, hasLost: false } : step;
     this.#lostReceives?.add(stored, call.promise);
     await this.parts.log.write({ step: stored });
@@ -512,7 +493,7 @@ export class StepRunner implements StepCalls {
   }
 
   finish(step: Step, call: Call, finish: Finish): void {
-    if (this.#state === "closed") return;
+    if (this.isClosed) return;
     const { message, value, error } = finish.fields;
     // The child has succeeded, but its result exceeds this task's limit.
     if (error?.code === "INVALID_ARGUMENT") return this.onError(invalidArgument(error.message));
@@ -540,7 +521,7 @@ export class StepRunner implements StepCalls {
 
   /** A task that its own transaction has completed would not be resumed. */
   get #mayLeave(): boolean {
-    return this.#isActive || (this.isFinishing && !this.parts.completions.has());
+    return isActive(this.host.runState) || (this.isFinishing && !this.parts.completions.has());
   }
 
   /** Lets another worker wait out a local backoff. Unlike a suspension, this frees the limiters around the calls. */
@@ -554,9 +535,9 @@ export class StepRunner implements StepCalls {
     if (lock !== undefined && waits.every(({ kind }) => kind !== "step"))
       warnInterruptedHold(this.parts.typeContext, lock.what);
     // In both cases the calls reject, so the handler is meant to continue.
-    if (this.scheduler.hasRefusedStep || lock !== undefined) this.#lateWork.ignore();
-    else if (this.#state === "running") {
-      this.#lateWork.watch({ calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
+    if (this.scheduler.hasRefusedStep || lock !== undefined) this.lateWork.ignore();
+    else if (this.#stage === "running") {
+      this.lateWork.watch({ calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
     }
     warnWithheldMessage(this.parts.typeContext, this.parts.delivery.value.id, waits, this.parts.log);
     this.replay.moveOn();
@@ -569,7 +550,6 @@ export class StepRunner implements StepCalls {
 
   /** Whether the store has all that the run knows, and none of its steps is running or between attempts. */
   get #isAtRest(): boolean {
-    if (this.#state !== "running" || this.#isHandingOver || !this.scheduler.takesMessages) return false;
     const isIdle = this.scheduler.hasOnlyWaits && this.functions.timedOut.size === 0;
     return isIdle && this.results.isStored && this.parts.completions.isResolved;
   }
@@ -579,14 +559,9 @@ export class StepRunner implements StepCalls {
     Object.assign(this.parts, parts);
     this.#restoreLateEffects();
     this.#activity = new RunActivity();
-    this.#lateWork.ignore();
+    this.lateWork.ignore();
     this.tracer?.continueInActiveSpan();
     this.scheduler.restart(parts, hasNotice);
-  }
-
-  /** Called just before the worker aborts the signal of a cached run. */
-  onEviction(): void {
-    this.#lateWork.onAbort();
   }
 
   /** Ends the attempt, because a step cannot be stored or decoded, or exceeds a limit. The handler must not be able to catch that. */
@@ -595,7 +570,7 @@ export class StepRunner implements StepCalls {
     if (this.parts.dryRun !== undefined) return this.parts.dryRun.onError(error);
     const reason = error as QuorateError;
     const refusesHandler = refusedCallOf(reason) !== undefined || hasCode(error, "RESULT_NOT_STORED");
-    if (refusesHandler && this.#containsRefusal?.(reason) === true) return;
+    if (refusesHandler && this.containsRefusal?.(reason) === true) return;
     // After an unknown outcome it is not known where the task's message is, so only the claim may be changed.
     const isCertain = isRefusal(error) || isCipherError(error) || hasCode(error, "MALFORMED", "RESULT_NOT_STORED");
     if (isCertain || !(error instanceof QuorateError)) this.host.abort(reason);
