@@ -117,7 +117,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     this.#saved = new SavedState(worker.typeContext, task, this, checkpoint);
     this.#task = task;
     // An earlier call of a batch handler may have changed the input.
-    this.#input = task.hasRun ? task.storedInput : delivery.value.input;
+    this.#input = task.hasRun ? task.journal.input : delivery.value.input;
     this.id = delivery.value.id;
     this.attempt = delivery.attempt;
     this.replayedAt = worker.typeContext.store.clock.now();
@@ -319,7 +319,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     this.#saved.decode();
     const input = typeContext.codec.revive(this.#input, "the input");
     if (schema === undefined) return this.#callWith(input);
-    const inputOf = (): unknown => typeContext.codec.revive(this.#task.storedInput, "the input");
+    const inputOf = (): unknown => typeContext.codec.revive(this.#task.journal.input, "the input");
     const marker = this.#task.marker(PATHS.input);
     return parseOnce(typeContext, schema, { input, inputOf, marker }).then((parsed) => {
       if (this.reason !== null) throw this.reason;

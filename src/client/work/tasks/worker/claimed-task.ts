@@ -1,8 +1,7 @@
-/** A task that a worker has claimed: loads its state, collects its history, and commits its transitions. */
+/** A task that a worker has claimed: loads its state, and commits its transitions. */
 
 import { assert, type QuorateError } from "../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
-import { parseStoredText } from "../../../codec/serialize.ts";
 import { asTransfer } from "../../../context/admission.ts";
 import type { CallerScope } from "../../../context/guesses/caller-scope.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
@@ -24,31 +23,26 @@ import { StepLog } from "../../workflows/run/step-log.ts";
 import { cancelChildrenIn } from "../changes/cancel.ts";
 import type { Effects } from "../state/effects.ts";
 import type { Change, Finishing, TaskEvent } from "../state/events.ts";
-import { attemptsOf, cancels, decodeRecord, fieldsOf, parseCheckpoint } from "../state/format.ts";
+import { attemptsOf, cancels, decodeRecord, parseCheckpoint } from "../state/format.ts";
 import { notStoredOf } from "../state/large-value.ts";
 import {
   dueAtOf,
   encodeJson,
   type FinishedRecord,
-  type History,
-  historyOfJob,
   type Job,
   MAX_LISTED_WAITS,
   MAX_VALUE_BYTES,
-  type OpenRecord,
   type Suspension,
   type TaskPostponement,
   type TaskReference,
 } from "../state/record.ts";
 import type { OptionalKey, Task } from "../state/stage.ts";
 import type { StoredText } from "../state/stored-text.ts";
-import { toTaskError, withFailure, withLostAttempts } from "../state/task-error.ts";
 import type { TaskInfo } from "../state/task-info.ts";
 import { joinValue } from "../store/outcome.ts";
 import { changeOf } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { readResumed } from "./cached-claim.ts";
-import { childFailureOf } from "./child-failure.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
@@ -56,43 +50,37 @@ import type { Resumer } from "./resumer.ts";
 import { holdsLimitSlot, retryLimitsOf } from "./retry-limits.ts";
 import type { WorkerSlot } from "./run-slots.ts";
 import { recordReturn } from "./stalls.ts";
+import { TaskJournal } from "./task-journal.ts";
 import { HeldMessage } from "./task-message.ts";
 import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** A cancelled task may have used its attempts, and must still clean up. */
 const CLEANUP_ATTEMPTS = 3;
-/** Every client that awaits a result of the type receives the record. */
-const MAX_POSTPONEMENT_LENGTH = 1_024;
 
 export type Refused = Refusal & Verdict;
 
 export class ClaimedTask {
   readonly delivery: Delivery<Job>;
+  /** Complete after `load`. */
+  readonly journal: TaskJournal;
   readonly #attempts: number;
   readonly #parts: TaskWorkerParts;
   readonly #typeContext: TaskTypeContext;
   readonly #resumer: Pick<Resumer, "hasNotices">;
-  /** Why the previous attempt failed. Valid after `load`. */
-  #lastReason: StoredText | undefined;
-  #failure: Finishing["failure"];
-  #droppedHistory: History | undefined;
-  /** Why the task was postponed, until its handler runs again. */
-  #postponed: OpenRecord["postponed"];
-  #wasPostponed = false;
   /** Null until the task's steps are loaded or used. */
   #log: StepLog | null = null;
   #completions: Completions | null = null;
   #resumedAt = 0;
   /** Whether the log is that of a cached run, in which no step is between its attempts. */
   #hasCachedLog = false;
-  /** Whether the worker has found a cancellation request. `load` looks only if the task has steps. */
+  /** Whether the worker has found a cancellation request. `load` looks only if the task has steps. It is never cleared. */
   isCancelled = false;
-  /** Whether this run only replays the handler of a cancelled task, and runs its cleanup steps. */
+  /** Whether the task was cancelled when it was loaded, and has cleanup steps. The claim then serves only those. */
   isCleaningUp = false;
   /** Not set in a batch, whose handler has one scope for all its tasks. */
   callerScope: CallerScope | undefined;
   slot: WorkerSlot | undefined;
-  /** Whether the handler has been called. */
+  /** Whether the handler has been called under this claim. A batch that is split calls it again. */
   hasRun = false;
   /** Set if this worker cannot run the task, or one of its steps, now. */
   refused: Refused | null = null;
@@ -105,8 +93,6 @@ export class ClaimedTask {
   /** Which of its keys the task may have. */
   readonly #mayHave: Record<OptionalKey, boolean>;
   #checkpoints = 0;
-  #hasUnsavedErrors = false;
-  #history: { -readonly [Name in keyof History]: History[Name] };
 
   constructor(parts: TaskWorkerParts, delivery: Delivery<Job>, resumer: Pick<Resumer, "hasNotices">) {
     this.#parts = parts;
@@ -123,18 +109,17 @@ export class ClaimedTask {
       deadline: value.queueMs !== undefined,
       dependencies: value.joins === true,
     };
-    // Copies the input before the handler can modify it.
-    this.#history = historyOfJob(delivery.value, delivery.sentAt, delivery.priority);
+    this.journal = new TaskJournal(parts, delivery);
   }
 
   /** The task's dependencies. Valid after `load`. */
   get after(): readonly TaskReference[] {
-    return this.#history.after ?? [];
+    return this.journal.history.after ?? [];
   }
 
   /** The task as `transition` needs it. */
   get task(): Task {
-    return this.#taskWith(this.#lastReason);
+    return this.#taskWith(this.journal.lastReason);
   }
 
   #taskWith(reason: StoredText | undefined): Task {
@@ -142,7 +127,7 @@ export class ClaimedTask {
     const { messageId } = stored;
     const { l: partition, p: priority } = stored.stored.envelope;
     const { key, parent, unique, labels } = value;
-    const { errors } = this.#history;
+    const { errors } = this.journal.history;
     const record = {
       state: "open",
       priority,
@@ -151,7 +136,7 @@ export class ClaimedTask {
       hasSteps: isHidden(partition),
       key,
       reason,
-      postponed: this.#postponed,
+      postponed: this.journal.postponed,
       errors,
       parent,
       unique,
@@ -187,12 +172,7 @@ export class ClaimedTask {
 
   /** Why a task that has no attempt left fails. Valid after `load`. */
   get exhaustion(): string {
-    return describeExhaustion(this.#history.errors ?? [], this.delivery.attempt - 1, this.maxAttempts);
-  }
-
-  /** Valid after `load`. */
-  get postponedBecause(): string | undefined {
-    return this.#postponed && this.#typeContext.codec.cipher.showText(this.#postponed.message);
+    return describeExhaustion(this.journal.history.errors ?? [], this.delivery.attempt - 1, this.maxAttempts);
   }
 
   marker(path: ByteString): ByteString | undefined {
@@ -212,12 +192,6 @@ export class ClaimedTask {
 
   get hasStoredSteps(): boolean {
     return this.#log !== null && this.#log.loaded.length > 0;
-  }
-
-  /** The input as it was submitted, whatever the handler has done to its copy. */
-  get storedInput(): unknown {
-    const { input = "" } = this.#history;
-    return input === "" ? undefined : parseStoredText(input);
   }
 
   get keepsSlot(): boolean {
@@ -248,17 +222,14 @@ export class ClaimedTask {
 
   /** Writes what must precede the handler. Returns a promise only if there is something. */
   prepare(): Promise<void> | undefined {
-    if (this.#hasUnsavedErrors || this.#postponed !== undefined) return this.#saveRecord().then(() => this.prepare());
+    if (this.journal.takeChanges()) return this.#saveRecord().then(() => this.prepare());
     if (this.isCleaningUp) return this.#cancelChildren();
     if (this.#parts.deadlineMs === Number.POSITIVE_INFINITY || this.marker(PATHS.firstStart) !== undefined)
       return undefined;
     return this.#stepLog.put(new Map([[PATHS.firstStart, String(this.#typeContext.store.clock.wallClock())]]));
   }
 
-  /** This attempt may crash too, or take long, so the record cannot wait for its outcome. */
   async #saveRecord(): Promise<void> {
-    this.#postponed = undefined;
-    this.#hasUnsavedErrors = false;
     await this.delivery.write(this.#changeOf({ type: "recordErrors" }).success);
   }
 
@@ -274,7 +245,7 @@ export class ClaimedTask {
 
   /** The size of the input and the steps. */
   get storedBytes(): number {
-    let bytes = this.#history.input?.length ?? 0;
+    let bytes = this.journal.history.input?.length ?? 0;
     for (const value of this.#stepLog.data.values()) bytes += value.length;
     return bytes;
   }
@@ -360,7 +331,7 @@ export class ClaimedTask {
     await log.read(PATHS.mailbox, resumed.mailbox);
     this.#log = log;
     this.#hasCachedLog = true;
-    this.#history.after = last.#history.after;
+    this.journal.history.after = last.journal.history.after;
     this.#useRecord(resumed.record);
     return true;
   }
@@ -369,7 +340,7 @@ export class ClaimedTask {
     const { keys } = this.#typeContext;
     const { attempt, value } = this.delivery;
     if (value.joins === true) {
-      this.#history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
+      this.journal.history.after = ((await this.#read(keys.after(value.id))) as readonly TaskReference[] | null) ?? [];
     }
     if (this.#attempts === 1 && (await this.#parts.hasUntracedState())) this.#mayHave.state = true;
     if (this.#hasSteps) return await this.#loadWithSteps();
@@ -413,42 +384,24 @@ export class ClaimedTask {
   #useRecord(kv: Pick<KeyValue, "key" | "value"> | undefined): void {
     const record = kv && decodeRecord(kv.key, kv.value);
     if (record?.state !== "open") return;
-    this.#history.errors = record.errors;
-    this.#lastReason = record.reason;
-    this.#postponed = record.postponed;
-    this.#wasPostponed = record.postponed !== undefined;
-    this.#addLostAttempts();
+    this.journal.load(record);
     if (record.waits !== undefined) this.#resumedAt = dueAtOf(record) ?? 0;
-  }
-
-  /** An earlier attempt that was counted and has left no error has ended without an outcome. */
-  #addLostAttempts(): void {
-    const { errors = [] } = this.#history;
-    // A worker of version 0.1 records only a reason, so its failures cannot be told from crashes.
-    if (errors.length === 0 && this.#lastReason !== undefined) return;
-    const [first, last] = [(errors.at(-1)?.attempt ?? 0) + 1, this.delivery.attempt - 1];
-    if (first > last) return;
-    this.#history.errors = withLostAttempts(errors, first, last, this.#typeContext.store.clock.wallClock());
-    this.#hasUnsavedErrors = true;
   }
 
   recordStart(): void {
     this.hasRun = true;
-    this.#history.startedAt = this.#typeContext.store.clock.wallClock();
-  }
-
-  /** How long the task was ready before this run. Valid after `recordStart`. */
-  get queuedMs(): number {
-    const { startedAt = 0, errors } = this.#history;
-    // A retry without a delay leaves the message unchanged.
-    return startedAt - Math.max(fieldsOf(this.delivery.stored.stored.envelope).readyAt, errors?.at(-1)?.failedAt ?? 0);
+    this.journal.recordStart();
   }
 
   /** Stores when the running attempt started, in the background. */
   storeStartTime(): void {
     const { delivery } = this;
     this.#mayHave.startTime = true;
-    const event = { type: "recordStart", at: this.#history.startedAt ?? 0, lease: delivery.claim.session.id } as const;
+    const event = {
+      type: "recordStart",
+      at: this.journal.history.startedAt ?? 0,
+      lease: delivery.claim.session.id,
+    } as const;
     delivery.writeLate(this.#changeOf(event).success);
   }
 
@@ -460,24 +413,6 @@ export class ClaimedTask {
     return [...chunks.map((chunk) => [chunk]), success];
   }
 
-  recordFailure(thrown: unknown): void {
-    const failedAt = this.#typeContext.store.clock.wallClock();
-    const { errors = [], startedAt = failedAt } = this.#history;
-    const { attempt } = this.delivery;
-    if (errors.at(-1)?.attempt === attempt) return;
-    const error = this.#typeContext.codec.cipher.storeError(toTaskError(thrown));
-    this.#history.errors = withFailure(errors, { attempt, startedAt, failedAt, error });
-    const { parent } = this.delivery.value;
-    if (parent !== undefined) this.#failure = childFailureOf(this.#parts, parent.type, thrown);
-  }
-
-  /** Discards the history. Used when the store rejects a write that includes it. */
-  dropHistory(): void {
-    this.#droppedHistory = this.#history;
-    this.#history = {};
-    this.#failure = undefined;
-  }
-
   /** Ends the claim, and leaves the task unfinished. */
   async release(
     event: Extract<TaskEvent, { readonly type: "retry" | "snooze" | "defer" }>,
@@ -485,7 +420,7 @@ export class ClaimedTask {
   ): Promise<void> {
     if (event.type !== "defer") event = { ...event, delayMs: Math.min(event.delayMs, this.remainingMs) };
     if (event.type === "snooze") event = { keepsSlot: this.keepsSlot, ...event };
-    await this.delivery.settleWith(this.#changeOf(event, this.#taskWith(reason ?? this.#lastReason)));
+    await this.delivery.settleWith(this.#changeOf(event, this.#taskWith(reason ?? this.journal.lastReason)));
   }
 
   /**
@@ -493,7 +428,7 @@ export class ClaimedTask {
    * only if its handler has run, so that work is neither repeated without end nor skipped. A cancelled task repeats none.
    */
   async setAside(reason: TaskPostponement, delayMs: number): Promise<void> {
-    this.#history = this.#droppedHistory ?? this.#history;
+    this.journal.restore();
     this.recordPostponement(reason, true);
     const isCounted = this.hasRun && !this.isCancelled;
     const event: TaskEvent = isCounted ? { type: "retry", delayMs } : { type: "snooze", delayMs, keepsSlot: true };
@@ -501,17 +436,12 @@ export class ClaimedTask {
   }
 
   /** Counts a postponement, and adds it to the record that the next transition writes. */
-  recordPostponement({ code, message }: TaskPostponement, isCleanup: boolean = this.isCleaningUp): void {
-    const text =
-      message.length > MAX_POSTPONEMENT_LENGTH ? `${message.slice(0, MAX_POSTPONEMENT_LENGTH - 1)}…` : message;
+  recordPostponement(reason: TaskPostponement, isCleanup: boolean = this.isCleaningUp): void {
     // If all steps are older than this worker, a deploy has changed their path. Otherwise a newer worker may have stored them.
     const isByDeploy =
-      code === "CHANGED_PATH" &&
+      reason.code === "CHANGED_PATH" &&
       this.#log?.loaded.every(({ startedAt }) => startedAt <= this.#parts.startedAt) === true;
-    const isTentative = !(this.#wasPostponed || isByDeploy) || undefined;
-    this.#postponed = { code, message: this.#typeContext.codec.cipher.storeText(text), isCleanup, isTentative };
-    const { postponements } = this.#parts.metrics;
-    postponements.set(code, (postponements.get(code) ?? 0) + 1);
+    this.journal.recordPostponement(reason, isCleanup, isByDeploy);
   }
 
   /** Ends the claim as if the task had not run: it keeps its place, its slot and its waiting time. */
@@ -555,7 +485,7 @@ export class ClaimedTask {
     const log = this.#stepLog;
     // With this many waits any notice resumes the task, even one for an outcome that the run has read ahead of the watch.
     const hasNotices = this.#resumer.hasNotices(delivery.value.id) || waits.length === MAX_LISTED_WAITS;
-    const task = this.#taskWith(log.lastProgress < delivery.attempt ? this.#lastReason : undefined);
+    const task = this.#taskWith(log.lastProgress < delivery.attempt ? this.journal.lastReason : undefined);
     const event = {
       type: "suspend",
       suspension,
@@ -574,14 +504,14 @@ export class ClaimedTask {
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     // A task without steps may have been sent messages, which a retry needs.
     const log = record.state === "failed" || hasNotices ? this.#stepLog : this.#log;
-    this.#history.finishedAt = this.#typeContext.store.clock.wallClock();
-    if (record.state === "failed" && this.isCancelled) this.#history.isCancelled = true;
+    this.journal.history.finishedAt = this.#typeContext.store.clock.wallClock();
+    if (record.state === "failed" && this.isCancelled) this.journal.history.isCancelled = true;
     const plan = (event: Finishing): Change => this.#changeOf(event);
     const task = {
       typeContext: this.#typeContext,
       delivery,
-      history: this.#history,
-      failure: this.#failure,
+      history: this.journal.history,
+      failure: this.journal.failure,
       log,
       hasNotices,
       plan,

@@ -240,8 +240,8 @@ export class TaskRunner {
       case "cancelled":
         return await this.#settler.cancel(task);
       case "deadline": {
-        const error = deadlinePassed(this.#parts.deadlineMs, task.postponedBecause);
-        task.recordFailure(error);
+        const error = deadlinePassed(this.#parts.deadlineMs, task.journal.postponedBecause);
+        task.journal.recordFailure(error);
         return await this.#settler.fail(task, error.message, attempt, error);
       }
       case "late":
@@ -280,7 +280,7 @@ export class TaskRunner {
     this.#startTimes.add(task);
     const { metrics, typeContext } = this.#parts;
     const timedFrom = timingTarget() === undefined ? null : typeContext.store.clock.now();
-    if (timedFrom !== null && !isRepeated) metrics.queueTime.record(task.queuedMs);
+    if (timedFrom !== null && !isRepeated) metrics.queueTime.record(task.journal.queuedMs);
     const onHandlerDone = this.#prefetch?.startHandler();
     return () => {
       onHandlerDone?.();

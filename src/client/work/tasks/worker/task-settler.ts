@@ -128,7 +128,7 @@ export class TaskSettler {
   async #failRun({ task, attempt, event }: Settlement, thrown: unknown): Promise<void> {
     const isClosed = event === "longGrace";
     const error = isClosed ? attempt.reason : thrown;
-    task.recordFailure(error);
+    task.journal.recordFailure(error);
     if (event === "undecryptable") await attempt.flush();
     else if (!isClosed) attempt.steps?.recordFailure(error);
     await this.fail(task, isClosed ? CLOSED_IN_LAST_ATTEMPT : reasonOf(error), attempt.attempt, error);
@@ -150,7 +150,7 @@ export class TaskSettler {
     }
     if (error.code === "NOT_ENCRYPTED") warnPlainTaskFails(this.#parts.typeContext, task.delivery.value.id);
     if (checkpoint !== null) archiveCheckpoint(task, checkpoint);
-    task.recordFailure(error);
+    task.journal.recordFailure(error);
     await this.fail(task, reasonOf(error), task.delivery.attempt, error);
   }
 
@@ -210,7 +210,7 @@ export class TaskSettler {
 
   async #retryLater(task: ClaimedTask, error: unknown, isImmediate: boolean): Promise<void> {
     const { typeContext, retry, perKey, overrides, metrics } = this.#parts;
-    task.recordFailure(error);
+    task.journal.recordFailure(error);
     this.counts.retried += 1;
     metrics.outcomes.retried += 1;
     const { store, type } = typeContext;
@@ -298,8 +298,8 @@ export class TaskSettler {
     if (task.isCancelled && hasCode(error, "PERMISSION_DENIED")) return await this.#setAside(task, error);
     // Try to record the failure with its history. If the store rejects that, try without the history. If it rejects
     // that too, keep the task for later.
-    if (refusals === 0) task.recordFailure(error);
-    else if (refusals === 1) task.dropHistory();
+    if (refusals === 0) task.journal.recordFailure(error);
+    else if (refusals === 1) task.journal.drop();
     else return await this.#setAside(task, error);
     const reason = `it could not be started or completed: ${error.message}`;
     try {
