@@ -10,7 +10,7 @@
  *            ├─ pages.ts  changes.ts                 ranges, watches
  *            ├─ txn-builder.ts  conditions.ts        if/then/else transactions
  *            ├─ transaction.ts                       optimistic transactions
- *            ├─ unlocked-write.ts  prepared-locks.ts  the locks of distributed transactions
+ *            ├─ unlocked-write.ts  prepared-locks.ts  waiting-write.ts  the locks of distributed transactions
  *            └─ cache.ts  list-and-watch.ts          a local cache, updated by a watch
  */
 

@@ -1,15 +1,33 @@
 /** Finds the locks that prepared branches hold on some keys, and builds comparisons that detect newer ones. */
 
-import type { ByteString, Compare, RequestOp } from "../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, RequestOp } from "../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../connection/store.ts";
+import { malformed } from "./errors.ts";
 import { isWithin } from "./key-range.ts";
 import type { KeyRange } from "./list-and-watch.ts";
 import { BRANCHES, decodeRanges, RANGES, READS, readLock, WRITES, writeLocks } from "./lock-keys.ts";
-import { comparison, getOp, NO_END, prefixRange, rangeAt } from "./requests.ts";
+import { comparison, getOp, NO_END, prefixRange, rangeAt, rangeRequest } from "./requests.ts";
 
 export interface PreparedLock {
   readonly transaction: string;
   readonly keys: KeyRange;
+  readonly isWrite: boolean;
+}
+
+/** The locks at one revision. */
+export interface Locks {
+  readonly prepared: readonly PreparedLock[];
+  /** Keys that are known to have a write lock, including one on a lease. */
+  readonly writeLocked: ReadonlySet<ByteString>;
+  readonly revision: number;
+}
+
+/** Why a write was not executed. */
+export interface Blocked {
+  /** The locks on the keys that it writes. */
+  readonly locks: readonly [PreparedLock, ...PreparedLock[]];
+  /** Those of its keys that have a read lock or a range lock, and no write lock. */
+  readonly readKeys: readonly ByteString[];
 }
 
 /** Returns the keys and ranges that these operations write. */
@@ -21,28 +39,75 @@ export function writtenBy(operations: readonly RequestOp[]): readonly KeyRange[]
 }
 
 /** Returns all prepared locks on the keys, and possibly some on other keys. */
-export async function readLocks(
-  store: Store,
-  keys: readonly KeyRange[],
-  call: CallOptions,
-): Promise<{ readonly locks: readonly PreparedLock[]; readonly revision: number }> {
+export async function readLocks(store: Store, keys: readonly KeyRange[], call: CallOptions): Promise<Locks> {
   const success = lockSpans(keys, 1).map(({ key, rangeEnd }) => getOp(key, { rangeEnd }));
   const { responses, header } = await store.txn({ compare: [], success, failure: [] }, call);
-  // A lock with a lease belongs to a branch that has yet to prepare, and then validates its reads.
-  const found = success.flatMap((_, at) => rangeAt(responses, at).kvs).filter(({ lease }) => lease === 0n);
-  const locks = found.flatMap((kv): PreparedLock[] => {
-    const { key, value } = kv;
-    if (key.startsWith(RANGES))
-      return decodeRanges(kv).map((range) => ({ transaction: key.slice(RANGES.length), keys: range }));
-    if (key.startsWith(WRITES)) return [{ transaction: value, keys: { key: key.slice(WRITES.length), rangeEnd: "" } }];
-    const at = key.lastIndexOf("//");
-    return [{ transaction: key.slice(at + 2), keys: { key: key.slice(READS.length, at), rangeEnd: "" } }];
-  });
-  return { locks, revision: header.revision };
+  const found = success.flatMap((_, at) => rangeAt(responses, at).kvs);
+  return {
+    // A lock with a lease belongs to a waiting write, or to a branch that has yet to prepare and then validates its reads.
+    prepared: found.filter(({ lease }) => lease === 0n).flatMap(decodeLock),
+    writeLocked: new Set(found.flatMap(({ key }) => (key.startsWith(WRITES) ? [key.slice(WRITES.length)] : []))),
+    revision: header.revision,
+  };
 }
 
-export function lockOn(keys: readonly KeyRange[], locks: readonly PreparedLock[]): PreparedLock | undefined {
-  return locks.find((lock) => keys.some((range) => isWithin(range, lock.keys.key) || isWithin(lock.keys, range.key)));
+function decodeLock(kv: KeyValue): readonly PreparedLock[] {
+  const { key, value } = kv;
+  if (key.startsWith(RANGES))
+    return decodeRanges(kv).map((keys) => ({ transaction: key.slice(RANGES.length), keys, isWrite: false }));
+  if (key.startsWith(WRITES)) return [keyLock(value, key.slice(WRITES.length), true)];
+  const at = key.lastIndexOf("//");
+  return [keyLock(key.slice(at + 2), key.slice(READS.length, at), false)];
+}
+
+/** Returns all prepared locks, from the records of the branches. It needs permission only for those. */
+export async function readLocksOfBranches(store: Store, call: CallOptions): Promise<Locks> {
+  const { key, rangeEnd } = prefixRange(BRANCHES);
+  const { kvs, header } = await store.range(rangeRequest(key, { rangeEnd }), call);
+  return { prepared: kvs.flatMap(locksOfBranch), writeLocked: new Set(), revision: header.revision };
+}
+
+function locksOfBranch({ key, value }: KeyValue): readonly PreparedLock[] {
+  const transaction = key.slice(BRANCHES.length);
+  try {
+    const { writes, reads, hasRanges, ranges } = JSON.parse(value) as {
+      readonly writes: readonly (readonly [ByteString])[];
+      readonly reads: readonly ByteString[];
+      readonly hasRanges: boolean;
+      readonly ranges?: readonly KeyRange[];
+    };
+    // A record from before 0.12 does not list its ranges, so they may contain any key.
+    const lockedRanges = ranges ?? (hasRanges ? [prefixRange("")] : []);
+    return [
+      ...writes.map(([written]) => keyLock(transaction, written, true)),
+      ...reads.map((read) => keyLock(transaction, read, false)),
+      ...lockedRanges.map((keys) => ({ transaction, keys, isWrite: false })),
+    ];
+  } catch (error) {
+    throw malformed(`the branch record ${JSON.stringify(key)}`, error);
+  }
+}
+
+function keyLock(transaction: string, key: ByteString, isWrite: boolean): PreparedLock {
+  return { transaction, keys: { key, rangeEnd: "" }, isWrite };
+}
+
+/** Returns what blocks a write of the keys, or null. */
+export function blockOf(keys: readonly KeyRange[], { prepared, writeLocked }: Locks): Blocked | null {
+  const locks: PreparedLock[] = [];
+  const readKeys = new Set<ByteString>();
+  for (const lock of prepared) {
+    const common = keys.flatMap((range) => firstCommonKey(range, lock.keys));
+    if (common.length > 0) locks.push(lock);
+    for (const key of common) if (!lock.isWrite && !writeLocked.has(key)) readKeys.add(key);
+  }
+  const [first, ...others] = locks;
+  return first === undefined ? null : { locks: [first, ...others], readKeys: [...readKeys] };
+}
+
+function firstCommonKey(a: KeyRange, b: KeyRange): readonly ByteString[] {
+  if (isWithin(a, b.key)) return [b.key];
+  return isWithin(b, a.key) ? [a.key] : [];
 }
 
 /**
@@ -50,8 +115,17 @@ export function lockOn(keys: readonly KeyRange[], locks: readonly PreparedLock[]
  * `revision`. The lower the limit, the more other locks fail them too.
  */
 export function noLockAfter(revision: number, keys: readonly KeyRange[], limit: number): readonly Compare[] {
-  const spans = limit < 3 ? [prefixRange(BRANCHES)] : lockSpans(keys, Math.floor((limit - 1) / 2));
-  return spans.map(({ key, rangeEnd }) => comparison(key, { modRevision: revision + 1 }, "<", rangeEnd));
+  if (limit < 3) return noBranchAfter(revision);
+  return lockSpans(keys, Math.floor((limit - 1) / 2)).map((span) => notAfter(revision, span));
+}
+
+/** Fails if any prepared branch is newer than `revision`. For that, etcd scans all branches since its last compaction. */
+export function noBranchAfter(revision: number): readonly Compare[] {
+  return [notAfter(revision, prefixRange(BRANCHES))];
+}
+
+function notAfter(revision: number, { key, rangeEnd }: KeyRange): Compare {
+  return comparison(key, { modRevision: revision + 1 }, "<", rangeEnd);
 }
 
 /** Covers the locks on the keys: all range locks, and the write locks and read locks with up to `count` ranges each. */

@@ -30,7 +30,7 @@ import { Entry } from "./entry.ts";
 import { conflict } from "./errors.ts";
 import { isWithin, type Key, type Keys, keyIn, keysIn } from "./key-range.ts";
 import type { KeyRange } from "./list-and-watch.ts";
-import type { PreparedLock } from "./prepared-locks.ts";
+import type { Blocked } from "./prepared-locks.ts";
 import { comparison, deleteOp, putOp, rangeRequest } from "./requests.ts";
 import { TransactionTurns } from "./transaction-turns.ts";
 import {
@@ -42,6 +42,7 @@ import {
   whileLocked,
   writeUnlessLocked,
 } from "./unlocked-write.ts";
+import { WaitingWrite } from "./waiting-write.ts";
 
 /** Options for `Kv.transaction`. */
 export interface TransactionOptions extends CallOptions {
@@ -78,7 +79,7 @@ export class Transaction<In, Out> {
   #firstRead: Promise<void> | null = null;
   #readsInFlight = 0;
   #finished = false;
-  #lock: PreparedLock | null = null;
+  #blocked: Blocked | null = null;
 
   constructor(scope: Scope<In, Out>, ctx: OperationContext) {
     this.#scope = scope;
@@ -138,9 +139,9 @@ export class Transaction<In, Out> {
     return [...written.filter((key) => this.#reads.has(key)), ...ranges.map(({ key }) => key)];
   }
 
-  /** @internal The lock that has prevented the commit, if one has. */
-  get lock(): PreparedLock | null {
-    return this.#lock;
+  /** @internal The locks that have prevented the last commit, if any have. */
+  get blocked(): Blocked | null {
+    return this.#blocked;
   }
 
   /** Commits the writes, or returns false on a conflict. `Kv.transaction` calls this for you. */
@@ -167,9 +168,8 @@ export class Transaction<In, Out> {
         { compare, success, failure: [] },
         this.#ctx,
       );
-      if ("result" in outcome) return outcome.result.succeeded;
-      this.#lock = outcome;
-      return false;
+      this.#blocked = "result" in outcome ? null : outcome;
+      return "result" in outcome && outcome.result.succeeded;
     } catch (error) {
       if (!hasCode(error, "TOO_MANY_OPS")) throw error;
       throw new QuorateError(
@@ -240,23 +240,36 @@ export async function runTransaction<In, Out, T>(
   using ctx = new OperationContext(store.clock, options);
   const backoff = retryBackoff(store);
   using turns = new TransactionTurns(store);
+  const waiting = new WaitingWrite(store, ctx);
   let compacted = 0;
-  let lock: PreparedLock | null = null;
-  for (let attempt = 1; attempt <= attempts; attempt++) {
-    const tx: Transaction<In, Out> = new Transaction(scope, ctx);
-    if (lock === null || (await hasEnded(store, lock, ctx))) {
-      ctx.throwIfDone();
-      try {
-        const result = await work(tx);
-        if (await tx.commit()) return result;
-      } catch (error) {
-        // Retry if the attempt's read revision has been compacted.
-        if (!hasCode(error, "COMPACTED")) throw error;
-        compacted += 1;
+  let blocked: Blocked | null = null;
+  /** An attempt that only readers have blocked. They change nothing, so its commit is repeated without `work`. */
+  let delayed: { readonly tx: Transaction<In, Out>; readonly result: T } | null = null;
+  try {
+    for (let attempt = 1; attempt <= attempts; attempt++) {
+      let updatedKeys: readonly ByteString[] = [];
+      if (blocked === null || (await hasEnded(store, blocked.locks[0], waiting, ctx))) {
+        ctx.throwIfDone();
+        const tx: Transaction<In, Out> = delayed?.tx ?? new Transaction(scope, ctx);
+        try {
+          const result: T = delayed === null ? await work(tx) : delayed.result;
+          if (await tx.commit()) return result;
+          delayed = tx.blocked?.locks.every(({ isWrite }) => !isWrite) ? { tx, result } : null;
+        } catch (error) {
+          // Retry if the attempt's read revision has been compacted.
+          if (!hasCode(error, "COMPACTED")) throw error;
+          compacted += 1;
+        }
+        blocked = tx.blocked;
+        if (attempt < attempts) updatedKeys = tx.updatedKeys;
+        // No lock is held while `work` runs, because that may take long, or wait for a reader.
+        if (delayed === null) await waiting.release();
+        else if (blocked !== null && attempt < attempts) await waiting.lock(blocked);
       }
-      lock = tx.lock;
+      await whileLocked(blocked?.locks[0] ?? null, waiting, () => turns.beforeRetry(updatedKeys, backoff.next(), ctx));
     }
-    await whileLocked(lock, () => turns.beforeRetry(attempt < attempts ? tx.updatedKeys : [], backoff.next(), ctx));
+  } finally {
+    await waiting.release();
   }
-  throw lock === null ? conflict(attempts, compacted) : locked(lock);
+  throw blocked === null ? conflict(attempts, compacted) : locked(blocked.locks[0], waiting);
 }

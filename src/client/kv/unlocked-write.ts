@@ -2,11 +2,13 @@
  * Keeps a local transaction from writing a key that a prepared branch of a distributed transaction has locked. That
  * branch has validated its reads, and its commit would erase the write.
  *
- *     txn: is no branch prepared? ──yes──▶ the transaction
+ *     txn: have its keys no locks? ──yes──▶ the transaction
  *             │ no
  *             └─▶ read the locks on its keys ──▶ txn: is there no newer lock? ──yes──▶ the transaction, without its locked
  *                     ▲                                 │ no                           `success` or `failure` list
  *                     └─────────────────────────────────┘
+ *
+ * A role that may read only the branches' records compares and reads those instead of the locks.
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
@@ -18,8 +20,18 @@ import type { CallOptions, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { badResponse } from "./errors.ts";
 import { BRANCHES } from "./lock-keys.ts";
-import { lockOn, noLockAfter, type PreparedLock, readLocks, writtenBy } from "./prepared-locks.ts";
+import {
+  type Blocked,
+  blockOf,
+  noBranchAfter,
+  noLockAfter,
+  type PreparedLock,
+  readLocks,
+  readLocksOfBranches,
+  writtenBy,
+} from "./prepared-locks.ts";
 import { getOp, rangeAt, rangeRequest } from "./requests.ts";
+import { WaitingWrite } from "./waiting-write.ts";
 
 export interface Executed {
   readonly result: TxnResult;
@@ -34,10 +46,14 @@ export interface Sender {
 }
 
 export const DEFAULT_ATTEMPTS = 50;
-/** How long a client that may not read the locks writes without asking for them. */
+/** How long a client does not ask again for keys that it may not read. */
 const DENIAL_MS = 60_000;
+const LAST_REVISION = Number.MAX_SAFE_INTEGER - 1;
 
-const deniedUntil = new WeakMap<Store, number>();
+/** What a client may read of the prepared branches. */
+type Access = "locks" | "branches" | "nothing";
+
+const limitedAccess = new WeakMap<Store, { readonly access: Access; readonly until: number }>();
 
 export function senderTo(store: Store): Sender {
   return {
@@ -54,48 +70,67 @@ export function retryBackoff({ random }: Store): Backoff {
   return new Backoff(random, 2, 200);
 }
 
-/** Executes a request that writes, or returns a lock on a key that it would have written. */
+/** Executes a request that writes, or returns the locks on keys that it would have written. */
 export async function writeUnlessLocked(
   sender: Sender,
   request: TxnRequest,
   ctx: OperationContext,
-): Promise<Executed | PreparedLock> {
+): Promise<Executed | Blocked> {
   const { store } = sender;
-  // The writes are not raced against the context. They receive its signal instead, so that the store can report one
-  // that was already sent as `OUTCOME_UNKNOWN`.
-  try {
-    if (store.clock.now() < (deniedUntil.get(store) ?? 0)) return await sender.send(request, ctx.callOptions());
-    return await writeChecked(sender, request, ctx).catch(async (error: unknown) => {
-      if (!hasCode(error, "PERMISSION_DENIED")) throw error;
-      const executed = await sender.send(request, ctx.callOptions());
-      deniedUntil.set(store, store.clock.now() + DENIAL_MS);
-      return executed;
-    });
-  } catch (error) {
-    // `ABORTED` means that the write was never sent, so report the reason why the context ended.
-    if (hasCode(error, "ABORTED")) ctx.throwIfDone();
-    throw error;
+  const limit = limitedAccess.get(store);
+  const known = limit !== undefined && store.clock.now() < limit.until ? limit.access : "locks";
+  let hasFoundLock = false;
+  const onLock = (): void => void (hasFoundLock = true);
+  for (let access = known; ; access = access === "locks" ? "branches" : "nothing") {
+    // The writes are not raced against the context. They receive its signal instead, so that the store can report one
+    // that was already sent as `OUTCOME_UNKNOWN`.
+    try {
+      const outcome = await (access === "nothing"
+        ? sender.send(request, ctx.callOptions())
+        : writeChecked(sender, request, access, ctx, onLock));
+      // Only now is it certain that the denial was not for one of the request's own keys.
+      if (access !== known) limitedAccess.set(store, { access, until: store.clock.now() + DENIAL_MS });
+      return outcome;
+    } catch (error) {
+      // `ABORTED` means that the write was never sent, so report the reason why the context ended.
+      if (hasCode(error, "ABORTED")) ctx.throwIfDone();
+      if (!hasCode(error, "PERMISSION_DENIED") || access === "nothing") throw error;
+      if (access === "branches" && hasFoundLock) throw locksDenied(error);
+    }
   }
 }
 
+/** @param onLock called if the first request finds a lock or a branch */
 async function writeChecked(
   sender: Sender,
   request: TxnRequest,
+  access: "locks" | "branches",
   ctx: OperationContext,
-): Promise<Executed | PreparedLock> {
+  onLock: () => void,
+): Promise<Executed | Blocked> {
+  const { store } = sender;
   const { compare, success, failure } = request;
+  const keys = writtenBy([...success, ...failure]);
   const spareOps = DEFAULT_MAX_TXN_OPS - sender.reservedOps - Math.max(compare.length, success.length, failure.length);
   // A request without a spare operation is nested too, so that its limit does not depend on which of its lists is longest.
   const sendIf = spareOps > 0 && writtenBy(failure).length === 0 ? sendFlat : sendNested;
-  const unhindered = await sendIf(sender, noLockAfter(0, [], 1), request, ctx);
+  const noLock = (revision: number): readonly Compare[] =>
+    access === "locks" ? noLockAfter(revision, keys, spareOps) : noBranchAfter(revision);
+  const unhindered = await sendIf(sender, noLock(0), request, ctx);
   if (unhindered !== null) return unhindered;
+  onLock();
 
-  const keys = writtenBy([...success, ...failure]);
   for (let attempt = 1; attempt <= DEFAULT_ATTEMPTS; attempt++) {
-    const { locks, revision } = await ctx.race(readLocks(sender.store, keys, ctx.callOptions()));
-    const [onSuccess, onFailure] = [lockOn(writtenBy(success), locks), lockOn(writtenBy(failure), locks)];
+    const call = ctx.callOptions();
+    const locks = await ctx.race(access === "locks" ? readLocks(store, keys, call) : readLocksOfBranches(store, call));
+    const [onSuccess, onFailure] = [blockOf(writtenBy(success), locks), blockOf(writtenBy(failure), locks)];
     const permitted = { compare, success: onSuccess ? [] : success, failure: onFailure ? [] : failure };
-    const executed = await sendIf(sender, noLockAfter(revision, keys, spareOps), permitted, ctx);
+    // New locks must not fail a request that writes nothing, or a stream of readers would hide that it is blocked.
+    // It keeps its comparisons, because etcd may evaluate a request without operations on stale data.
+    const writes = writtenBy([...permitted.success, ...permitted.failure]).length > 0;
+    const revision = writes ? locks.revision : LAST_REVISION;
+    // Either condition is enough. Locks on leases fail only the first, and branches on other keys only the second.
+    const executed = await sendIf(sender, (attempt % 2 === 1 ? noLock : noBranchAfter)(revision), permitted, ctx);
     if (executed !== null) return (executed.result.succeeded ? onSuccess : onFailure) ?? executed;
   }
   throw conflict(
@@ -145,38 +180,66 @@ export async function writeConditionally(sender: Sender, request: TxnRequest, ca
   const { store } = sender;
   using ctx = new OperationContext(store.clock, call);
   const backoff = retryBackoff(store);
+  const waiting = new WaitingWrite(store, ctx);
   let lock: PreparedLock | null = null;
-  for (let attempt = 1; ; attempt++) {
-    if (lock === null || (await hasEnded(store, lock, ctx))) {
-      const outcome = await writeUnlessLocked(sender, request, ctx);
-      if ("result" in outcome) return outcome;
-      lock = outcome;
+  try {
+    for (let attempt = 1; ; attempt++) {
+      if (lock === null || (await hasEnded(store, lock, waiting, ctx))) {
+        const outcome = await writeUnlessLocked(sender, request, ctx);
+        if ("result" in outcome) return outcome;
+        [lock] = outcome.locks;
+        if (attempt < DEFAULT_ATTEMPTS) await waiting.lock(outcome);
+      }
+      if (attempt === DEFAULT_ATTEMPTS) throw locked(lock, waiting);
+      await whileLocked(lock, waiting, () => ctx.sleep(backoff.next()));
     }
-    if (attempt === DEFAULT_ATTEMPTS) throw locked(lock);
-    await whileLocked(lock, () => ctx.sleep(backoff.next()));
+  } finally {
+    await waiting.release();
   }
 }
 
 /** Whether the branch that held the lock has committed or aborted. */
-export async function hasEnded(store: Store, lock: PreparedLock, ctx: OperationContext): Promise<boolean> {
+export async function hasEnded(
+  store: Store,
+  lock: PreparedLock,
+  waiting: WaitingWrite,
+  ctx: OperationContext,
+): Promise<boolean> {
   const request = rangeRequest(BRANCHES + lock.transaction, { countOnly: true });
-  return (await whileLocked(lock, () => ctx.race(store.range(request, ctx.callOptions())))).count === 0;
+  return (await whileLocked(lock, waiting, () => ctx.race(store.range(request, ctx.callOptions())))).count === 0;
 }
 
 /** Runs `wait`, and reports its timeout as a conflict with the lock, if there is one. */
-export async function whileLocked<T>(lock: PreparedLock | null, wait: () => Promise<T>): Promise<T> {
+export async function whileLocked<T>(
+  lock: PreparedLock | null,
+  waiting: WaitingWrite,
+  wait: () => Promise<T>,
+): Promise<T> {
   try {
     return await wait();
   } catch (error) {
-    throw lock !== null && hasCode(error, "TIMEOUT") ? locked(lock) : error;
+    throw lock !== null && hasCode(error, "TIMEOUT") ? locked(lock, waiting) : error;
   }
 }
 
-export function locked({ transaction, keys }: PreparedLock): QuorateError {
+export function locked({ transaction, keys }: PreparedLock, { isDenied }: WaitingWrite): QuorateError {
   const what = `${keys.rangeEnd === "" ? "the key" : "the range from"} ${JSON.stringify(textOf(keys.key))}`;
   return conflict(
     `${what} is locked by the prepared branch of the distributed transaction ${transaction}, so nothing was written: ` +
-      "retry later, and run `quorate txn list` if it stays in doubt",
+      "retry later, and run `quorate txn list` if it stays in doubt" +
+      (isDenied
+        ? "; to go before new readers, the role needs read permission on txn/ and write permission on txn/write/<key>"
+        : ""),
+  );
+}
+
+function locksDenied(cause: unknown): QuorateError {
+  return new QuorateError(
+    "PERMISSION_DENIED",
+    GrpcStatus.permissionDenied,
+    "a distributed transaction may have locked the keys, and the check for that was denied, so nothing was written: " +
+      "grant the role read permission on txn/",
+    { cause },
   );
 }
 

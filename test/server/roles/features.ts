@@ -1,12 +1,23 @@
 /** A use of each row of the table of prefixes in `docs/cluster/security.md`. Each name is its placeholder, such as `name` for `<name>`. */
 import assert from "node:assert/strict";
 import { once } from "node:events";
+import { setTimeout as sleep } from "node:timers/promises";
 import { directory } from "../../../src/client/backends/files/index.ts";
-import { type Kv, type Quorate, refused, saga, storeBarrier, storeParticipant, tcc } from "../../../src/index.ts";
+import {
+  type Kv,
+  kvParticipant,
+  type Quorate,
+  refused,
+  saga,
+  storeBarrier,
+  storeParticipant,
+  tcc,
+} from "../../../src/index.ts";
 import { replica } from "../../../src/replica/index.ts";
 
 export interface Context {
   readonly q: Quorate;
+  readonly root: Quorate;
   /** Runs the client's timers of the next hour. The test also does so after each use, with its workers still running. */
   readonly age: () => Promise<void>;
   /** Handles the rejection of background work, which the test sees as a denied request. */
@@ -42,10 +53,25 @@ async function transact({ q, local }: Context, kv: Kv): Promise<void> {
   assert.equal((await kv.get("key"))?.value, "xxxx");
 }
 
-async function callOnce({ local }: Context, kv: Kv): Promise<void> {
+/** Makes `write` wait for a distributed transaction that has read `key`, until it has taken the key's write lock. */
+async function behindReader({ root }: Context, key: string, write: () => Promise<unknown>): Promise<void> {
+  const reader = kvParticipant("reader", root.kv);
+  const branch = await reader.begin("quorate-1", {});
+  await branch.handle.get(key);
+  await branch.prepare({});
+  const written = write();
+  while ((await Promise.race([written, root.kv.get(`txn/write/${key}`)])) === null) await sleep(10);
+  await reader.abort("quorate-1", {});
+  await written;
+}
+
+async function callOnce(context: Context, kv: Kv): Promise<void> {
+  const { local } = context;
   await using type = local.sagas.define("key", saga<null>().step("step", { run: (_, { key }) => key }));
   const { step } = await (await type.start(null)).result();
-  await storeBarrier(kv, "name").once(step, (tx) => tx.put("key", "1"));
+  await behindReader(context, `${kv.scope.prefix}key`, () =>
+    storeBarrier(kv, "name").once(step, (tx) => tx.put("key", "1")),
+  );
 }
 
 async function sync({ age }: Context, site: Quorate, hub: Quorate, keys: number): Promise<void> {
@@ -58,11 +84,13 @@ async function sync({ age }: Context, site: Quorate, hub: Quorate, keys: number)
 }
 
 export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = {
-  "Keys, watches and key-value transactions in a namespace": async ({ q }) => {
+  "Keys, watches and key-value transactions in a namespace": async (context) => {
+    const { q } = context;
     const kv = q.kv.namespace("namespace");
     await kv.cache({ prefix: "" });
     await kv.put("key", "1", { lease: await q.session({ ttlMs: 86_400_000 }) });
-    await kv.transaction(async (tx) => tx.put("copy", (await tx.get("key"))?.value ?? ""));
+    const copy = () => kv.transaction(async (tx) => tx.put("copy", (await tx.get("key"))?.value ?? ""));
+    await behindReader(context, "namespacecopy", copy);
   },
   Mutex: ({ q }) => contend(q.lock("name")),
   "Multi-lock": ({ q }) => contend(q.multiLock(["name", "other"])),

@@ -105,7 +105,7 @@ test("each feature needs exactly the prefixes of its row", { timeout: 900_000 },
       };
       const background = (work: Promise<unknown>): void => void work.catch(() => undefined);
       const use = async (): Promise<void> => {
-        await FEATURES[feature]?.({ q, age, background, local, path: temporaryDirectory(each) });
+        await FEATURES[feature]?.({ q, root, age, background, local, path: temporaryDirectory(each) });
         // A timer may start late, so an expected denial gets more rounds.
         for (let left = isComplete ? 1 : 20; left > 0 && client.denials.length === 0; left--) await age();
       };

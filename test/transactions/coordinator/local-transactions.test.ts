@@ -1,6 +1,7 @@
 /** `kv.transaction()` and `kv.if()` beside distributed transactions on the same keys, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { putRequest } from "../../../src/client/kv/requests.ts";
 import { get, kvParticipant, put, remove } from "../../../src/core.ts";
 import { etcdErrors } from "../../../src/shared/wire/etcd-errors.ts";
 import { seeded } from "../../support/seeded.ts";
@@ -103,6 +104,30 @@ test("127 keys fit, in one request without branches, and between the locks of ot
   await assert.rejects(run(write(keysUpTo(128))), { code: "TOO_MANY_OPS", message: /127 of each/ });
 });
 
+test("the first request compares the locks of its own keys, and not the branches", async (t) => {
+  const { store, run, prepare, write } = setUp();
+  await run(prepare((keys) => Promise.all([keys.put("y", "theirs"), keys.get("z")])));
+  const { mock } = t.mock.method(store, "txn");
+  for (const count of [1, 42, 43, 125]) await run(write(keysUpTo(count)));
+  const compared = mock.calls.map(({ arguments: [{ compare }] }) => compare.map(({ key }) => key));
+  assert.equal(compared.length, 4);
+  assert.deepEqual(compared[0], ["k1000", "txn/range/", "txn/write/k1000", "txn/read/k1000//"]);
+  assert.ok(!compared.flat().includes("txn/branch/"));
+});
+
+test("locks that are taken before prepare do not starve a write, however fast they change", async (t) => {
+  const { world, store, run, write } = setUp();
+  const txn = store.txn.bind(store);
+  let readers = 0;
+  t.mock.method(store, "txn", async (...request) => {
+    await store.put(putRequest(`txn/read/a//quorate-${readers++}`, "", id));
+    return await txn(...request);
+  });
+  const { id } = await run(store.grantLease(60));
+  await run(write(["a"], { attempts: 1 }));
+  assert.equal(world.value("a"), "+");
+});
+
 test("a transaction is nested only if its else() writes", async (t) => {
   const { q, store, run, prepare, write } = setUp();
   const { mock } = t.mock.method(store, "txn");
@@ -120,7 +145,7 @@ test("a transaction is nested only if its else() writes", async (t) => {
     ["put", "put", "put", "txn"],
   );
 
-  await run(prepare((keys) => keys.put("z", "theirs")));
+  await run(prepare((keys) => keys.range({ prefix: "z" })));
   mock.resetCalls();
   await run(write(["a"]));
   const { succeeded, results } = await run(ifAbsent().else(get("a")).commit());
@@ -137,7 +162,8 @@ for (const count of [1, 60, 127]) {
     test(`a ${title} lock that is taken after the locks were read stops a write of ${count} keys`, async (t) => {
       const { world, store, run, prepare, write } = setUp();
       const keys = keysUpTo(count);
-      await run(prepare((own) => own.put("z", "theirs"), "quorate-2"));
+      // Its range lock fails the first request, although it covers none of the keys.
+      await run(prepare((own) => own.range({ prefix: "z" }), "quorate-2"));
       const txn = store.txn.bind(store);
       let requests = 0;
       t.mock.method(store, "txn", async (...request) => {
@@ -158,14 +184,68 @@ test("a role that may not read the locks keeps writing, and asks for them once a
     return await txn(request, call);
   });
   await assert.rejects(run(write(["secret"])), { code: "PERMISSION_DENIED" });
-  for (const requests of [2, 1]) {
+  for (const requests of [3, 1]) {
     mock.resetCalls();
     await run(write(["a"]));
     assert.equal(mock.callCount(), requests);
   }
   await world.advance(60_000);
   await run(write(["a"]));
-  assert.deepEqual([world.value("a"), mock.callCount()], ["+++", 3]);
+  assert.deepEqual([world.value("a"), mock.callCount()], ["+++", 4]);
+});
+
+/** Denies each request that names a key under `txn/` outside of `readable`. */
+function restrict(t, store, readable) {
+  const check = (keys) => {
+    if (keys.some((key) => key?.startsWith("txn/") && !readable.test(key))) throw etcdErrors.permissionDenied();
+  };
+  const [txn, range] = [store.txn.bind(store), store.range.bind(store)];
+  t.mock.method(store, "txn", async (request, call) => {
+    check([...request.compare, ...request.success.map((op) => op.request)].map(({ key }) => key));
+    return await txn(request, call);
+  });
+  t.mock.method(store, "range", async (request, call) => (check([request.key]), await range(request, call)));
+}
+
+for (const count of [1, 127]) {
+  for (const [title, work] of Object.entries({
+    write: (keys) => keys.put("k1000", "theirs"),
+    read: (keys) => keys.get("k1000"),
+    range: (keys) => keys.range({ prefix: "k100" }),
+  })) {
+    test(`a role that may read only the branches finds a ${title} lock on one of ${count} keys`, async (t) => {
+      const { world, store, participant, run, prepare, write } = setUp();
+      restrict(t, store, /^txn\/branch\//);
+      await run(prepare(work));
+      const message = title === "write" ? /quorate-1.* in doubt$/ : /quorate-1.* write permission on txn\/write\//;
+      await assert.rejects(run(write(keysUpTo(count))), { code: "CONFLICT", message });
+      await run(write(["other"], { attempts: 1 }));
+      assert.deepEqual(world.keys("k"), []);
+      await run(participant.abort("quorate-1", {}));
+      await run(write(keysUpTo(count), { attempts: 1 }));
+    });
+  }
+}
+
+test("for that role, a record that does not list its ranges locks every key", async (t) => {
+  const { q, store, run, write } = setUp();
+  await run(q.kv.put("txn/branch/quorate-1", '{"writes":[],"reads":[],"hasRanges":true,"participant":"kv"}'));
+  restrict(t, store, /^txn\/branch\//);
+  await assert.rejects(run(write(["a"])), LOCKED);
+});
+
+test("a denial after a lock was found fails the write", async (t) => {
+  const { world, store, run, prepare, write } = setUp();
+  await run(prepare((keys) => keys.put("a", "theirs")));
+  restrict(t, store, /^txn\/branch\//);
+  const range = store.range.bind(store);
+  t.mock.method(store, "range", async (request, call) => {
+    if (request.key.startsWith("txn/")) throw etcdErrors.permissionDenied();
+    return await range(request, call);
+  });
+  for (let call = 0; call < 2; call++)
+    await assert.rejects(run(write(["a"])), { code: "PERMISSION_DENIED", message: /read permission on txn\// });
+  assert.equal(world.value("a"), null);
 });
 
 test("local and distributed transactions on the same keys lose no update, also if coordinators crash", async () => {

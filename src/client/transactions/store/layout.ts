@@ -11,7 +11,7 @@
  *     txn/reserved/<key>      an outbox will create this key, which holds the ID of a task or message
  *
  * The keys of a prepared branch remain until it commits or aborts. Locks taken before prepare are attached to the
- * branch's own lease.
+ * branch's own lease. A local write that waits for readers also takes write locks on a lease (`kv/waiting-write.ts`).
  */
 
 import type { ByteString, KeyValue, LeaseId } from "../../../shared/wire/kv.ts";
@@ -39,6 +39,8 @@ export interface BranchRecord {
   readonly writes: ReadonlyMap<ByteString, BufferedWrite>;
   readonly reads: readonly ByteString[];
   readonly hasRanges: boolean;
+  /** For a role that may not read `txn/range/` (`kv/prepared-locks.ts`). Records from before 0.12 lack it. */
+  readonly ranges?: readonly KeyRange[] | undefined;
 }
 
 export function branchKey(name: TransactionName): ByteString {
@@ -72,25 +74,26 @@ export function rangeLock(name: TransactionName): ByteString {
 }
 
 /** Encodes a branch as JSON. Byte strings have one character per byte, so the JSON text is also a valid byte string. */
-export function encodeBranch({ participant, writes, reads, hasRanges }: BranchRecord): ByteString {
+export function encodeBranch({ participant, writes, reads, hasRanges, ranges }: BranchRecord): ByteString {
   const changes = [...writes].map(([key, write]) => (write === null ? [key] : [key, write.value, `${write.lease}`]));
-  return JSON.stringify({ writes: changes, reads, hasRanges, participant });
+  return JSON.stringify({ writes: changes, reads, hasRanges, participant, ranges });
 }
 
 /** @throws QuorateError `MALFORMED` */
 export function decodeBranch({ key, value }: KeyValue): BranchRecord {
   try {
-    const { participant, writes, reads, hasRanges } = JSON.parse(value) as {
+    const { participant, writes, reads, hasRanges, ranges } = JSON.parse(value) as {
       readonly participant?: string;
       readonly writes: readonly (readonly [ByteString, ByteString?, string?])[];
       readonly reads: readonly ByteString[];
       readonly hasRanges: boolean;
+      readonly ranges?: readonly KeyRange[];
     };
     const changes = writes.map(([writtenKey, newValue, lease = "0"]): [ByteString, BufferedWrite] => [
       writtenKey,
       newValue === undefined ? null : { value: newValue, lease: BigInt(lease) },
     ]);
-    return { participant, writes: new Map(changes), reads: [...reads], hasRanges };
+    return { participant, writes: new Map(changes), reads: [...reads], hasRanges, ranges };
   } catch (error) {
     throw malformed(key, error);
   }

@@ -229,11 +229,12 @@ export class StoreBranch implements Branch<StoreBranch> {
     }
     const reads = [...this.#reads.keys()].filter((key) => !this.#writes.has(key));
     const hasRanges = this.#ranges.length > 0;
-    const record = encodeBranch({ participant: this.#participant, writes, reads, hasRanges });
+    const ranges = hasRanges ? this.#ranges.map(({ range: { key, rangeEnd } }) => ({ key, rangeEnd })) : undefined;
+    const record = encodeBranch({ participant: this.#participant, writes, reads, hasRanges, ranges });
     const success = [
       ...[...writes.keys()].map((key) => putOp(writeLock(key), this.#name)),
       ...reads.map((key) => putOp(readLock(key, this.#name), "")),
-      ...(hasRanges ? [putOp(rangeLock(this.#name), encodeRanges(this.#ranges.map(({ range }) => range)))] : []),
+      ...(ranges === undefined ? [] : [putOp(rangeLock(this.#name), encodeRanges(ranges))]),
       putOp(branchKey(this.#name), record),
       // Otherwise the transaction could commit an outbox that its user may not apply.
       ...permissionChecks(this.#submissions?.sampleKeys ?? []),
