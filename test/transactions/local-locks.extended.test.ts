@@ -1,6 +1,7 @@
 /** Local transactions beside distributed ones on the same keys, on each real store. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { setTimeout as sleep } from "node:timers/promises";
 import { connect as connectPostgres } from "../../src/client/backends/postgres/index.ts";
 import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import { connect, json, kvParticipant, put } from "../../src/index.ts";
@@ -48,5 +49,19 @@ for (const target of ["quorate", ...ETCD_TARGETS, "postgres"] as const) {
     const swap = kv.if({ key: "k50-locked", exists: false }).then(put("k50-locked", 1)).else(put("n", 0));
     await assert.rejects(swap.commit(), { code: "CONFLICT", message: /quorate-1/ });
     assert.deepEqual([(await kv.get("k0"))?.value, (await kv.get("n"))?.value], [3, 2 * ROUNDS]);
+
+    const reader = kvParticipant("other", kv);
+    for (const count of [1, 127]) {
+      const { handle, prepare } = await reader.begin("quorate-2", {});
+      const keys = Array.from({ length: count }, (_, at) => `r/${at}`);
+      await handle.range({ prefix: `r/${count === 1 ? "0" : "12"}` });
+      await prepare({});
+      const written = kv.transaction((tx) => Promise.all(keys.map((key) => increment(tx, key))), options);
+      while ((await Promise.race([written, q.kv.count({ prefix: "txn/write/r/" })])) === 0) await sleep(10);
+      await reader.commit("quorate-2", {});
+      await written;
+      assert.equal(await q.kv.count({ prefix: "txn/write/r/" }), 0);
+    }
+    assert.equal((await kv.get("r/0"))?.value, 2);
   });
 }

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
-import { connect, put } from "../../src/index.ts";
+import { connect, kvParticipant, put } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { ETCDCTL, missing, output } from "../support/programs.ts";
 
@@ -27,6 +27,11 @@ test("narrow permissions", { skip: missing(ETCDCTL), timeout: 120_000 }, async (
     "role add own",
     "role grant-permission own readwrite bob/ --prefix",
     "user grant-role bob own",
+    "user add cy:secret",
+    "role add branches",
+    "role grant-permission branches read txn/branch/ --prefix",
+    "user grant-role cy own",
+    "user grant-role cy branches",
     "auth enable",
   ]) {
     await etcdctl(command);
@@ -54,6 +59,20 @@ test("narrow permissions", { skip: missing(ETCDCTL), timeout: 120_000 }, async (
     await assert.rejects(write("other"), { code: "PERMISSION_DENIED" });
     await write("bob/a");
     assert.ok((await bob.kv.if({ key: "bob/a", exists: true }).then(put("bob/b", "2")).commit()).succeeded);
+  });
+
+  await t.test("a role that may read only the branches respects their locks", async () => {
+    await using cy = await connect(endpoints, { user: { name: "cy", password: "secret" } });
+    const write = (key) => cy.kv.transaction(async (tx) => tx.put(key, "1"), { attempts: 3 });
+    const participant = kvParticipant("other", root.kv);
+    const { handle, prepare } = await participant.begin("quorate-1", {});
+    await Promise.all([handle.put("bob/written", "0"), handle.get("bob/read"), handle.range({ prefix: "bob/range/" })]);
+    await prepare({});
+    for (const key of ["bob/written", "bob/read", "bob/range/new"])
+      await assert.rejects(write(key), { code: "CONFLICT", message: /quorate-1/ });
+    await write("bob/free");
+    await participant.abort("quorate-1", {});
+    await write("bob/written");
   });
 
   await t.test("a saga can be read and cancelled without permission to read the running definitions", async () => {

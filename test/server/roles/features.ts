@@ -56,19 +56,23 @@ async function transact({ q, local }: Context, kv: Kv): Promise<void> {
 /** Makes `write` wait for a distributed transaction that has read `key`, until it has taken the key's write lock. */
 async function behindReader({ root }: Context, key: string, write: () => Promise<unknown>): Promise<void> {
   const reader = kvParticipant("reader", root.kv);
-  const branch = await reader.begin("quorate-1", {});
+  const name = `quorate-${crypto.randomUUID()}`;
+  const branch = await reader.begin(name, {});
   await branch.handle.get(key);
   await branch.prepare({});
   const written = write();
   while ((await Promise.race([written, root.kv.get(`txn/write/${key}`)])) === null) await sleep(10);
-  await reader.abort("quorate-1", {});
+  await reader.abort(name, {});
   await written;
 }
 
-async function callOnce(context: Context, kv: Kv): Promise<void> {
-  const { local } = context;
+async function keyOfStep(local: Quorate): Promise<string> {
   await using type = local.sagas.define("key", saga<null>().step("step", { run: (_, { key }) => key }));
-  const { step } = await (await type.start(null)).result();
+  return (await (await type.start(null)).result()).step;
+}
+
+async function callOnce(context: Context, kv: Kv): Promise<void> {
+  const step = await keyOfStep(context.local);
   await behindReader(context, `${kv.scope.prefix}key`, () =>
     storeBarrier(kv, "name").once(step, (tx) => tx.put("key", "1")),
   );
