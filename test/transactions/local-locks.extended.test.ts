@@ -52,10 +52,10 @@ for (const target of ["quorate", ...ETCD_TARGETS, "postgres"] as const) {
 
     const reader = kvParticipant("other", kv);
     for (const count of [1, 127]) {
-      const { handle, prepare } = await reader.begin("quorate-2", {});
+      const read = await reader.begin("quorate-2", {});
       const keys = Array.from({ length: count }, (_, at) => `r/${at}`);
-      await handle.range({ prefix: `r/${count === 1 ? "0" : "12"}` });
-      await prepare({});
+      await read.handle.range({ prefix: `r/${count === 1 ? "0" : "12"}` });
+      await read.prepare({});
       const written = kv.transaction((tx) => Promise.all(keys.map((key) => increment(tx, key))), options);
       while ((await Promise.race([written, q.kv.count({ prefix: "txn/write/r/" })])) === 0) await sleep(10);
       await reader.commit("quorate-2", {});

@@ -65,9 +65,10 @@ test("narrow permissions", { skip: missing(ETCDCTL), timeout: 120_000 }, async (
     await using cy = await connect(endpoints, { user: { name: "cy", password: "secret" } });
     const write = (key) => cy.kv.transaction(async (tx) => tx.put(key, "1"), { attempts: 3 });
     const participant = kvParticipant("other", root.kv);
-    const { handle, prepare } = await participant.begin("quorate-1", {});
+    const branch = await participant.begin("quorate-1", {});
+    const { handle } = branch;
     await Promise.all([handle.put("bob/written", "0"), handle.get("bob/read"), handle.range({ prefix: "bob/range/" })]);
-    await prepare({});
+    await branch.prepare({});
     for (const key of ["bob/written", "bob/read", "bob/range/new"])
       await assert.rejects(write(key), { code: "CONFLICT", message: /quorate-1/ });
     await write("bob/free");
