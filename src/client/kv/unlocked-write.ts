@@ -116,7 +116,9 @@ async function writeChecked(
   const sendIf = spareOps > 0 && writtenBy(failure).length === 0 ? sendFlat : sendNested;
   const noLock = (revision: number): readonly Compare[] =>
     access === "locks" ? noLockAfter(revision, keys, spareOps) : noBranchAfter(revision);
-  const unhindered = await sendIf(sender, noLock(0), request, ctx);
+  // PostgreSQL does not scan finished branches, and its fast write takes this one comparison.
+  const first = store.databaseServer === undefined ? noLock(0) : noBranchAfter(0);
+  const unhindered = await sendIf(sender, first, request, ctx);
   if (unhindered !== null) return unhindered;
   onLock();
 
