@@ -284,6 +284,30 @@ export {
 } from "./client/work/schedules/schedules.ts";
 export type { DebounceOptions } from "./client/work/storage/debounce.ts";
 export type { MessageOperation } from "./client/work/storage/message-operations.ts";
+export type { TaskRemoveOptions } from "./client/work/tasks/admin/changes/remove.ts";
+export type { RescheduleOptions } from "./client/work/tasks/admin/changes/reschedule.ts";
+export type { TaskStages, TaskStagesOptions } from "./client/work/tasks/admin/listing/counts.ts";
+export type { TaskScanOptions, TaskScanProgress, TaskStepFilter } from "./client/work/tasks/admin/listing/filter.ts";
+export type { TaskCountOptions, TaskListOptions, TaskSummary } from "./client/work/tasks/admin/listing/list.ts";
+export type {
+  TaskPublishedOptions,
+  TaskStreamEntry,
+  TaskStreamOptions,
+} from "./client/work/tasks/admin/listing/output-reader.ts";
+export type { TaskPage, TaskPageOptions } from "./client/work/tasks/admin/listing/page.ts";
+export type { TaskPageEntry } from "./client/work/tasks/admin/listing/page-details.ts";
+export type { RunnableTasks } from "./client/work/tasks/admin/listing/runnable.ts";
+export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/admin/listing/status.ts";
+export type { PendingMessage, TaskRewind, TaskStep, TaskTimeline } from "./client/work/tasks/admin/listing/timeline.ts";
+export type {
+  TaskMessageOptions,
+  TaskMessageSent,
+  TaskStartOptions,
+} from "./client/work/tasks/admin/messages/mailbox.ts";
+export type { TaskCancelOptions } from "./client/work/tasks/admin/repair/cancel-descendants.ts";
+export type { TaskRetryOptions } from "./client/work/tasks/admin/repair/retry.ts";
+export type { TaskRewindOptions, TaskRewindResult } from "./client/work/tasks/admin/repair/rewind.ts";
+export type { StepSelector } from "./client/work/tasks/admin/repair/step-selector.ts";
 export type { PauseKeyOptions } from "./client/work/tasks/all-types.ts";
 export type {
   CancelAllOptions,
@@ -291,32 +315,36 @@ export type {
   RetryFailedOptions,
   TaskPurgeOptions,
 } from "./client/work/tasks/bulk-changes.ts";
-export type { TaskRemoveOptions } from "./client/work/tasks/changes/remove.ts";
-export type { RescheduleOptions } from "./client/work/tasks/changes/reschedule.ts";
+export type { TaskStage, TaskState } from "./client/work/tasks/format/stage.ts";
+export type { OutputSource } from "./client/work/tasks/format/steps/output-format.ts";
+export type { TaskLabels } from "./client/work/tasks/format/task/labels.ts";
+export type { TaskLog, TaskLogLine } from "./client/work/tasks/format/task/log-format.ts";
+export type { TaskMessages } from "./client/work/tasks/format/task/message-types.ts";
+export type {
+  Join,
+  StepKind,
+  TaskPostponement,
+  TaskReference,
+  TaskWait,
+} from "./client/work/tasks/format/task/record.ts";
+export type { AttemptFailure, TaskError } from "./client/work/tasks/format/task/task-error.ts";
+export type { TaskInfo } from "./client/work/tasks/format/task/task-info.ts";
 export { TaskHandle } from "./client/work/tasks/handle.ts";
 export type { KeyLimitChanges } from "./client/work/tasks/limits/set-limits.ts";
-export type { TaskStages, TaskStagesOptions } from "./client/work/tasks/listing/counts.ts";
-export type { TaskScanOptions, TaskScanProgress, TaskStepFilter } from "./client/work/tasks/listing/filter.ts";
-export type { TaskCountOptions, TaskListOptions, TaskSummary } from "./client/work/tasks/listing/list.ts";
-export type {
-  TaskPublishedOptions,
-  TaskStreamEntry,
-  TaskStreamOptions,
-} from "./client/work/tasks/listing/output-reader.ts";
-export type { TaskPage, TaskPageOptions } from "./client/work/tasks/listing/page.ts";
-export type { TaskPageEntry } from "./client/work/tasks/listing/page-details.ts";
-export type { RunnableTasks } from "./client/work/tasks/listing/runnable.ts";
-export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/listing/status.ts";
-export type { PendingMessage, TaskRewind, TaskStep, TaskTimeline } from "./client/work/tasks/listing/timeline.ts";
 export { isRequestError, type TaskRequestError } from "./client/work/tasks/request-error.ts";
-export type { TaskLabels } from "./client/work/tasks/state/labels.ts";
-export type { TaskLog, TaskLogLine } from "./client/work/tasks/state/log-format.ts";
-export type { TaskMessages } from "./client/work/tasks/state/message-types.ts";
-export type { Join, StepKind, TaskPostponement, TaskReference, TaskWait } from "./client/work/tasks/state/record.ts";
-export type { TaskStage, TaskState } from "./client/work/tasks/state/stage.ts";
-export type { AttemptFailure, TaskError } from "./client/work/tasks/state/task-error.ts";
-export type { TaskInfo } from "./client/work/tasks/state/task-info.ts";
+export type { ChildOptions, ChildTaskType, TaskReceiveOptions } from "./client/work/tasks/run/context.ts";
+export type { TaskStepFailed } from "./client/work/tasks/run/failure-event.ts";
+export type {
+  ChildHandle,
+  RaceResult,
+  RunningStep,
+  RunningTask,
+  RunningTaskHandler,
+  TaskRequest,
+  TaskStepOptions,
+} from "./client/work/tasks/run/workflow-context.ts";
 export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
+export type { ErrorClass, ListedErrors } from "./client/work/tasks/store/options/error-catalog.ts";
 export type {
   KeepLatest,
   KeepMsByState,
@@ -326,19 +354,20 @@ export type {
   TaskSubmission,
   TypeLimits,
   ValidatedTaskOptions,
-} from "./client/work/tasks/store/options.ts";
-export type { KeyOverride } from "./client/work/tasks/store/override-format.ts";
+} from "./client/work/tasks/store/options/options.ts";
+export type { KeyOverride } from "./client/work/tasks/store/options/override-format.ts";
+export type { TaskStepDefaults } from "./client/work/tasks/store/options/step-defaults.ts";
+export type { UniqueOptions } from "./client/work/tasks/store/options/unique-options.ts";
 export type { TaskGuard } from "./client/work/tasks/store/task-context.ts";
-export type { UniqueOptions } from "./client/work/tasks/store/unique-options.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
 export { type TaskCounts, TaskDefinition, Tasks, TaskType } from "./client/work/tasks/tasks.ts";
 export type { BatchContext, TaskBatchHandler, TaskInBatch } from "./client/work/tasks/worker/batch-task.ts";
-export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
 export type {
   TaskCompleted,
   TaskFailed,
   TaskWorkerEvents,
-} from "./client/work/tasks/worker/worker-events.ts";
+} from "./client/work/tasks/worker/shared/worker-events.ts";
+export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
 export type { TopicLoss } from "./client/work/topics/loss-reporter.ts";
 export type { TopicFrom } from "./client/work/topics/offset.ts";
 export type { Published, PublishOptions } from "./client/work/topics/publisher.ts";
@@ -353,29 +382,6 @@ export {
   type TopicProcessorOptions,
 } from "./client/work/topics/topic-group.ts";
 export { TopicMessage } from "./client/work/topics/topic-message.ts";
-export type { OutputSource } from "./client/work/workflows/history/output-format.ts";
-export type {
-  TaskMessageOptions,
-  TaskMessageSent,
-  TaskStartOptions,
-} from "./client/work/workflows/messages/mailbox.ts";
-export type { ErrorClass, ListedErrors } from "./client/work/workflows/options/error-catalog.ts";
-export type { TaskStepDefaults } from "./client/work/workflows/options/step-defaults.ts";
-export type { TaskCancelOptions } from "./client/work/workflows/repair/cancel-descendants.ts";
-export type { TaskRetryOptions } from "./client/work/workflows/repair/retry.ts";
-export type { TaskRewindOptions, TaskRewindResult } from "./client/work/workflows/repair/rewind.ts";
-export type { StepSelector } from "./client/work/workflows/repair/step-selector.ts";
-export type { ChildOptions, ChildTaskType, TaskReceiveOptions } from "./client/work/workflows/run/context.ts";
-export type { TaskStepFailed } from "./client/work/workflows/run/failure-event.ts";
-export type {
-  ChildHandle,
-  RaceResult,
-  RunningStep,
-  RunningTask,
-  RunningTaskHandler,
-  TaskRequest,
-  TaskStepOptions,
-} from "./client/work/workflows/run/workflow-context.ts";
 export type { Clock, Random, Scheduled } from "./environment.ts";
 export type { BuiltInErrorCode, ErrorCode } from "./error-codes.ts";
 export { GrpcStatus, hasCode, InvariantViolation, QuorateError } from "./errors.ts";

@@ -37,7 +37,7 @@ const CLEAN = {
   "src/simulator/cluster/world.ts": 'import "../../server/replica/replica.ts";',
   "src/client/work/tasks/tasks.ts": "export {};",
   "src/client/work/queue/queue.ts": "export {};",
-  "src/client/work/workflows/run/scheduler.ts": "export {};",
+  "src/client/work/tasks/run/scheduler.ts": "export {};",
   "src/shared/node/disk.ts": 'import "node:fs";',
 };
 

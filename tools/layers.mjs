@@ -112,9 +112,9 @@ export const EXCEPTIONS = {
   "src/client/context/replay-guard.ts": ["globalThis"], // reads QUORATE_REPLAY, which no simulation sets
   "src/client/work/schedules/calendar.ts": ["Date"], // croner's API takes dates; the current time is never read
   "src/client/work/schedules/first-runs.ts": ["Date"], // formats a time for a warning
-  "src/client/work/workflows/errors/error-copy.ts": ["Date"], // copies dates; the current time is never read
-  "src/client/work/workflows/errors/error-reviver.ts": ["Date"], // the same
-  "src/client/work/workflows/run/divergence/parsed-input.ts": ["Date"], // copies dates; the current time is never read
+  "src/client/work/tasks/run/errors/error-copy.ts": ["Date"], // copies dates; the current time is never read
+  "src/client/work/tasks/run/errors/error-reviver.ts": ["Date"], // the same
+  "src/client/work/tasks/run/parsed-input.ts": ["Date"], // copies dates; the current time is never read
   "src/client/context/guesses/async-scope.ts": ["globalThis"], // looks for AsyncLocalStorage, which performs no I/O
   "src/client/context/expected-rejections.ts": ["globalThis"], // filters unhandled rejections; no result depends on it
   "src/shared/wire/byte-string.ts": ["globalThis"], // looks for a faster byte conversion with the same result as its own

@@ -12,8 +12,8 @@ import {
 import { decodeRegistration } from "../client/work/handlers/worker-registry.ts";
 import { ENCRYPTED_FORMAT } from "../client/work/queue/store/format-version.ts";
 import { nameOf, PREFIX as SCHEDULES, tryDecodeSchedule } from "../client/work/schedules/stored-schedule.ts";
-import type { TaskReference } from "../client/work/tasks/state/record.ts";
-import { recipientTypeOf } from "../client/work/tasks/state/sending-task.ts";
+import type { TaskReference } from "../client/work/tasks/format/task/record.ts";
+import { recipientTypeOf } from "../client/work/tasks/format/task/sending-task.ts";
 import type { ByteString, KeyValue, LeaseId } from "../shared/wire/kv.ts";
 import { type StoredItem, UsageCounts } from "./key-usage.ts";
 import { PlainValues, plainInput, type ValueCounts } from "./plain-values.ts";

@@ -7,7 +7,7 @@ import { CONSUMER } from "../client/work/queue/delivery/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
 import { checkSchedule } from "../client/work/schedules/check-schedule.ts";
-import { TASK } from "../client/work/tasks/store/options.ts";
+import { TASK } from "../client/work/tasks/store/options/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
 import type {
   BatchOptions,

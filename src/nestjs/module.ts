@@ -9,7 +9,7 @@
 import type { DynamicModule, FactoryProvider, Provider, Type } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
 import { QUEUE } from "../client/work/queue/queue.ts";
-import { TASK } from "../client/work/tasks/store/options.ts";
+import { TASK } from "../client/work/tasks/store/options/options.ts";
 import { connect, Quorate, type QuorateOptions, start } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED, required } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";

@@ -11,7 +11,7 @@ import { SharedLimit } from "../client/work/handlers/shared-limit.ts";
 import { CONSUMER } from "../client/work/queue/delivery/consumer-options.ts";
 import { PROCESSING } from "../client/work/queue/processor.ts";
 import { QUEUE } from "../client/work/queue/queue.ts";
-import { TASK } from "../client/work/tasks/store/options.ts";
+import { TASK } from "../client/work/tasks/store/options/options.ts";
 import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
 import type { ProcessorOptions, Quorate, QuorateError, TaskType, TaskWorker, TaskWorkerOptions } from "../index.ts";
 import { invalidArgument, pick } from "../shared/arguments/check.ts";

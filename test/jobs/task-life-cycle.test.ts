@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { attemptOf } from "../../src/client/work/tasks/worker/handler-context.ts";
+import { attemptOf } from "../../src/client/work/tasks/worker/attempt/handler-context.ts";
 import { GrpcStatus, NonRetryableError, QuorateError, snooze } from "../../src/core.ts";
 import { never, setUpHandler } from "../workflows/handler-fixture.ts";
 import { addClient } from "./program.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { viewSettings } from "../../src/client/work/tasks/listing/settings-view.ts";
+import { viewSettings } from "../../src/client/work/tasks/admin/listing/settings-view.ts";
 import { Quorate } from "../../src/core.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { logOf } from "../../src/shared/arguments/warning.ts";

@@ -156,7 +156,7 @@ export const FAULTS: readonly Fault[] = [
     "tasks",
     "stored-steps-ignored",
     /^the report's steps: got 'fetch by worker 2, /,
-    "client/work/workflows/run/step-log.ts",
+    "client/work/tasks/run/log/step-log.ts",
     "filter(({ run }) => run === this.run)",
     "filter(({ run }) => run !== this.run)",
   ),

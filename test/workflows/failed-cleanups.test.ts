@@ -1,7 +1,7 @@
 /** A cleanup is an ordinary step, and a cancelled task never returns to its normal path. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Attempt } from "../../src/client/work/tasks/worker/attempt.ts";
+import { Attempt } from "../../src/client/work/tasks/worker/attempt/attempt.ts";
 import { NonRetryableError, snooze, unavailable } from "../../src/core.ts";
 import { addClient } from "../jobs/program.ts";
 import { setUpHandler } from "./handler-fixture.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { OperationContext } from "../../src/client/context/operation-context.ts";
 import { CHUNK_BYTES } from "../../src/client/work/storage/chunks.ts";
-import { ArchiveReader } from "../../src/client/work/workflows/store/archive-reader.ts";
+import { ArchiveReader } from "../../src/client/work/tasks/store/steps/archive-reader.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { setUp } from "./fixture.ts";
 

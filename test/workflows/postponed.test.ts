@@ -1,9 +1,9 @@
 /** What a postponement does to a task, whatever its cause. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changedPath } from "../../src/client/work/tasks/state/errors.ts";
-import { attemptOf } from "../../src/client/work/tasks/worker/handler-context.ts";
-import { StepRunner } from "../../src/client/work/workflows/run/step-runner.ts";
+import { changedPath } from "../../src/client/work/tasks/format/errors.ts";
+import { StepRunner } from "../../src/client/work/tasks/run/steps/step-runner.ts";
+import { attemptOf } from "../../src/client/work/tasks/worker/attempt/handler-context.ts";
 import { NonRetryableError, snooze } from "../../src/core.ts";
 import { encrypted } from "../../src/encryption/index.ts";
 import { createMonitor } from "../../src/monitoring/index.ts";

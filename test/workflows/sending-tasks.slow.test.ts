@@ -6,8 +6,8 @@ import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts
 import { OperationContext } from "../../src/client/context/operation-context.ts";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
 import { transactWith } from "../../src/client/transactions/store/staged-writes.ts";
+import { MAX_MAILBOX_BYTES } from "../../src/client/work/tasks/format/steps/step-format.ts";
 import { TransactionMessage } from "../../src/client/work/tasks/sending-tasks.ts";
-import { MAX_MAILBOX_BYTES } from "../../src/client/work/workflows/history/step-format.ts";
 import { encrypted } from "../../src/encryption/index.ts";
 
 const MINUTE = 60_000;

@@ -1,9 +1,9 @@
 /** Runs a command on one task, on the IDs on standard input, or on the tasks that match a filter. */
 import type { Command } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { wordingOf } from "../../client/work/tasks/changes/client-wording.ts";
+import { wordingOf } from "../../client/work/tasks/admin/changes/client-wording.ts";
+import { reworded } from "../../client/work/tasks/format/advice.ts";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import { reworded } from "../../client/work/tasks/state/advice.ts";
 import type { TaskType } from "../../client/work/tasks/task-type.ts";
 import type { LibraryContext } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";

@@ -2,8 +2,8 @@
 import { randomUUID } from "node:crypto";
 import type { Command } from "commander";
 import { redactUrl } from "../../client/connection/redact-url.ts";
-import { setWording } from "../../client/work/tasks/changes/client-wording.ts";
-import { type Remedy, reworded, type Wording } from "../../client/work/tasks/state/advice.ts";
+import { setWording } from "../../client/work/tasks/admin/changes/client-wording.ts";
+import { type Remedy, reworded, type Wording } from "../../client/work/tasks/format/advice.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { type LibraryContext, withQuorate } from "../client-options.ts";
 import { givenClientFlags } from "../client-settings.ts";

@@ -2,7 +2,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
 import { rangeRequest } from "../../client/kv/requests.ts";
-import type { TaskLabels } from "../../client/work/tasks/state/labels.ts";
+import type { TaskLabels } from "../../client/work/tasks/format/task/labels.ts";
 import type { Tasks } from "../../client/work/tasks/tasks.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";

@@ -1,7 +1,7 @@
 /** The flags that select tasks. Listing, counting and every bulk command share them. */
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { TaskFilter } from "../../client/work/tasks/listing/filter.ts";
-import { STATE_OF, type TaskStage, type TaskState } from "../../client/work/tasks/state/stage.ts";
+import type { TaskFilter } from "../../client/work/tasks/admin/listing/filter.ts";
+import { STATE_OF, type TaskStage, type TaskState } from "../../client/work/tasks/format/stage.ts";
 import { parseDuration } from "../../shared/arguments/duration.ts";
 import { usageError } from "../failure.ts";
 import { parseZonedTime, wholeNumber } from "../parse-arguments.ts";

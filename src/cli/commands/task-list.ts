@@ -1,8 +1,8 @@
 /** Implements `quorate task list` and `quorate task count`. */
 
 import { type Command, Option } from "commander";
-import type { TaskStages } from "../../client/work/tasks/listing/counts.ts";
-import type { TaskSummary } from "../../client/work/tasks/listing/list.ts";
+import type { TaskStages } from "../../client/work/tasks/admin/listing/counts.ts";
+import type { TaskSummary } from "../../client/work/tasks/admin/listing/list.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";

@@ -1,7 +1,7 @@
 /** Implements `quorate task settings`, which shows the settings that a type's workers have stored. */
 import type { Command } from "commander";
-import { viewSettings } from "../../client/work/tasks/listing/settings-view.ts";
-import { type Settings, settingText } from "../../client/work/tasks/store/type-settings.ts";
+import { viewSettings } from "../../client/work/tasks/admin/listing/settings-view.ts";
+import { type Settings, settingText } from "../../client/work/tasks/store/options/type-settings.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { callError } from "../failure.ts";
 import { table } from "../format/table.ts";

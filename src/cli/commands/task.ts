@@ -1,10 +1,10 @@
 /** Implements the `quorate task` subcommands, which submit, inspect and manage background tasks. */
 
 import { type Command, Option } from "commander";
+import type { TaskDetails, TaskHolder, TaskStatus } from "../../client/work/tasks/admin/listing/status.ts";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import type { TaskDetails, TaskHolder, TaskStatus } from "../../client/work/tasks/listing/status.ts";
 import { readable, withoutUnreadable } from "../../client/work/tasks/readable.ts";
-import type { SubmitOptions } from "../../client/work/tasks/store/options.ts";
+import type { SubmitOptions } from "../../client/work/tasks/store/options/options.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { warnIgnored } from "../argument-checks.ts";

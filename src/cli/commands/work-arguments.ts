@@ -3,7 +3,7 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { type DebounceOptions, debounceOptions } from "../../client/work/storage/debounce.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
-import { type UniqueOptions, uniqueOptions } from "../../client/work/tasks/store/unique-options.ts";
+import { type UniqueOptions, uniqueOptions } from "../../client/work/tasks/store/options/unique-options.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { usageError } from "../failure.ts";

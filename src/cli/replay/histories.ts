@@ -1,8 +1,8 @@
 /** Reads histories from the cluster and from files. */
 import type { Quorate } from "../../client/api/quorate.ts";
 import { OperationContext } from "../../client/context/operation-context.ts";
-import { exportTask } from "../../client/work/workflows/replay/export-history.ts";
-import { checkHistory, type TaskHistory } from "../../client/work/workflows/replay/history-format.ts";
+import { exportTask } from "../../client/work/tasks/worker/replay/export-history.ts";
+import { checkHistory, type TaskHistory } from "../../client/work/tasks/worker/replay/history-format.ts";
 import { readTextFile } from "../../shared/node/text-reader.ts";
 import { oneLine, usageError } from "../failure.ts";
 

@@ -9,10 +9,10 @@ import { readKeys } from "../../client/kv/multi-read.ts";
 import { prefixEnd } from "../../client/kv/requests.ts";
 import { hiddenPartition } from "../../client/work/queue/store/layout.ts";
 import { batchesOf } from "../../client/work/storage/bulk.ts";
-import { scanRange } from "../../client/work/tasks/listing/record-scan.ts";
-import { delayRanges, taskOfMessage } from "../../client/work/tasks/listing/sources.ts";
-import { decodeRecord } from "../../client/work/tasks/state/format.ts";
-import type { OpenRecord, StoredPostponement } from "../../client/work/tasks/state/record.ts";
+import { scanRange } from "../../client/work/tasks/admin/listing/record-scan.ts";
+import { delayRanges, taskOfMessage } from "../../client/work/tasks/admin/listing/sources.ts";
+import { decodeRecord } from "../../client/work/tasks/format/task/format.ts";
+import type { OpenRecord, StoredPostponement } from "../../client/work/tasks/format/task/record.ts";
 import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
 
 interface Known extends StoredPostponement {

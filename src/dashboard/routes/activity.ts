@@ -1,12 +1,18 @@
 /** Defines the route of the throughput charts and the failing steps. */
 import { OTHER } from "../../client/telemetry/attributes.ts";
-import { type Activity, type Outcomes, PERIODS, type Period, sumOf } from "../../client/work/tasks/state/activity.ts";
+import {
+  type Activity,
+  type Outcomes,
+  PERIODS,
+  type Period,
+  sumOf,
+} from "../../client/work/tasks/format/task/activity.ts";
 import {
   type FailingStep,
   failuresOf,
   MAX_FAILING_STEPS,
   recentFailingSteps,
-} from "../../client/work/tasks/state/failing-steps.ts";
+} from "../../client/work/tasks/format/task/failing-steps.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Context, type Query, query } from "../route.ts";

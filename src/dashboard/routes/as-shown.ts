@@ -4,9 +4,9 @@
  */
 import { OperationContext } from "../../client/context/operation-context.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
-import { isUnfinished, STATES } from "../../client/work/tasks/listing/filter.ts";
-import { taskUnknown } from "../../client/work/tasks/state/errors.ts";
-import type { StoredTask } from "../../client/work/tasks/state/stage.ts";
+import { isUnfinished, STATES } from "../../client/work/tasks/admin/listing/filter.ts";
+import { taskUnknown } from "../../client/work/tasks/format/errors.ts";
+import type { StoredTask } from "../../client/work/tasks/format/stage.ts";
 import { readTasks } from "../../client/work/tasks/store/stored-task.ts";
 import type { TaskReference, TaskState } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";

@@ -3,7 +3,7 @@
 import { hasCode } from "../../client/context/operation-context.ts";
 import { hasKeys } from "../../client/kv/list-names.ts";
 import { namePrefix } from "../../client/kv/names.ts";
-import { encodeLimitKey } from "../../client/work/tasks/state/keys.ts";
+import { encodeLimitKey } from "../../client/work/tasks/format/task/keys.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Query, query } from "../route.ts";

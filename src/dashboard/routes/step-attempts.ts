@@ -2,11 +2,11 @@
 import { OperationContext } from "../../client/context/operation-context.ts";
 import { readKeys } from "../../client/kv/multi-read.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
-import { decodeRecord } from "../../client/work/tasks/state/format.ts";
+import { PATHS, type Step, stepsIn } from "../../client/work/tasks/format/steps/step-format.ts";
+import { decodeRecord } from "../../client/work/tasks/format/task/format.ts";
 import { readFinishedHistory } from "../../client/work/tasks/store/history.ts";
+import { readArchive, readerFor, readRuns } from "../../client/work/tasks/store/steps/read-steps.ts";
 import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
-import { PATHS, type Step, stepsIn } from "../../client/work/workflows/history/step-format.ts";
-import { readArchive, readerFor, readRuns } from "../../client/work/workflows/store/read-steps.ts";
 import type { TaskReference, TaskWait } from "../../index.ts";
 import { SortOrder, SortTarget } from "../../shared/wire/kv.ts";
 import { causeOf } from "../checks/result.ts";

@@ -2,9 +2,9 @@
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { namePrefix, textOfPart } from "../../client/kv/names.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
+import { encodeLimitKey, TaskKeys } from "../../client/work/tasks/format/task/keys.ts";
 import { type KeyLimitChanges, LIMIT_CHANGES } from "../../client/work/tasks/limits/set-limits.ts";
-import { encodeLimitKey, TaskKeys } from "../../client/work/tasks/state/keys.ts";
-import { type KeyOverride, overrideAt } from "../../client/work/tasks/store/override-format.ts";
+import { type KeyOverride, overrideAt } from "../../client/work/tasks/store/options/override-format.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, RequestOp } from "../../shared/wire/kv.ts";

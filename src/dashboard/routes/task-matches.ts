@@ -3,18 +3,18 @@
  * in batches. So it can show progress and stop, and an action reaches only tasks that are as they were counted.
  */
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import { removal, removeErrorTexts } from "../../client/work/tasks/changes/remove.ts";
-import { checkFilter, FILTER } from "../../client/work/tasks/listing/filter.ts";
-import { Matcher } from "../../client/work/tasks/listing/match.ts";
-import type { StoredTask } from "../../client/work/tasks/state/stage.ts";
+import { removal, removeErrorTexts } from "../../client/work/tasks/admin/changes/remove.ts";
+import { checkFilter, FILTER } from "../../client/work/tasks/admin/listing/filter.ts";
+import { Matcher } from "../../client/work/tasks/admin/listing/match.ts";
+import { cancelAllWithDescendants } from "../../client/work/tasks/admin/repair/cancel-descendants.ts";
+import { warnIfRefused } from "../../client/work/tasks/admin/repair/retried-children.ts";
+import type { StoredTask } from "../../client/work/tasks/format/stage.ts";
 import {
   changeTasks,
   readTasks,
   TASKS_PER_CHANGE,
   type TaskChange,
 } from "../../client/work/tasks/store/stored-task.ts";
-import { cancelAllWithDescendants } from "../../client/work/workflows/repair/cancel-descendants.ts";
-import { warnIfRefused } from "../../client/work/workflows/repair/retried-children.ts";
 import type { TaskStage } from "../../index.ts";
 import { invalidArgument, nested, required, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -2,18 +2,18 @@
 import { OperationContext } from "../../client/context/operation-context.ts";
 import { getPrefixOp, readKeys } from "../../client/kv/multi-read.ts";
 import { getOp } from "../../client/kv/requests.ts";
-import { taskUnknown } from "../../client/work/tasks/state/errors.ts";
-import { decodeRecord } from "../../client/work/tasks/state/format.ts";
-import { readFinishedHistory } from "../../client/work/tasks/store/history.ts";
-import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
+import { taskUnknown } from "../../client/work/tasks/format/errors.ts";
 import {
   headsIn,
   OUTPUTS,
   type OutputSource,
   type StoredEntry,
-} from "../../client/work/workflows/history/output-format.ts";
-import { decodeItem, type StepData, valueOf } from "../../client/work/workflows/history/step-format.ts";
-import { readArchive } from "../../client/work/workflows/store/read-steps.ts";
+} from "../../client/work/tasks/format/steps/output-format.ts";
+import { decodeItem, type StepData, valueOf } from "../../client/work/tasks/format/steps/step-format.ts";
+import { decodeRecord } from "../../client/work/tasks/format/task/format.ts";
+import { readFinishedHistory } from "../../client/work/tasks/store/history.ts";
+import { readArchive } from "../../client/work/tasks/store/steps/read-steps.ts";
+import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
 import type { TaskReference } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,7 +1,7 @@
 /** Pages the timeline of a task, and defines the routes that read a whole result, send it a message or retry it from a step. */
 
 import { OperationContext } from "../../client/context/operation-context.ts";
-import { lookUpStep } from "../../client/work/tasks/listing/step-lookup.ts";
+import { lookUpStep } from "../../client/work/tasks/admin/listing/step-lookup.ts";
 import type { PendingMessage, StepKind, TaskReference, TaskStep, TaskTimeline } from "../../index.ts";
 import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
 import { parseJsonExactly } from "../../shared/arguments/exact-json.ts";

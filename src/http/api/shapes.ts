@@ -1,6 +1,6 @@
 /** The JSON Schemas of requests. The same objects validate a call and describe it in the OpenAPI document. */
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
-import { LABEL_NAME, MAX_LABEL_BYTES, MAX_LABELS, taskLabels } from "../../client/work/tasks/state/labels.ts";
+import { LABEL_NAME, MAX_LABEL_BYTES, MAX_LABELS, taskLabels } from "../../client/work/tasks/format/task/labels.ts";
 import { isEncoded } from "../../client/work/tasks/store/value-envelope.ts";
 import { describe, isPlainObject } from "../../shared/arguments/describe.ts";
 import { badRequest } from "./errors.ts";

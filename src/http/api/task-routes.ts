@@ -1,7 +1,7 @@
 /** Submits, reads and cancels a task. */
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { TaskStatus } from "../../client/work/tasks/listing/status.ts";
-import { rejectUnique } from "../../client/work/tasks/store/unique-options.ts";
+import type { TaskStatus } from "../../client/work/tasks/admin/listing/status.ts";
+import { rejectUnique } from "../../client/work/tasks/store/options/unique-options.ts";
 import { isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
 import { wholeJson } from "./json.ts";
 import type { TaskApiSubmitOptions } from "./options.ts";

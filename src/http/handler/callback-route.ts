@@ -1,9 +1,9 @@
 /** The task API's route for the outcome of a long job. `long-job.ts` shows why an acknowledged callback is not lost. */
 import type { CallOptions } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
+import { readStepResults } from "../../client/work/tasks/admin/listing/named-steps.ts";
+import { MAX_MESSAGE_BYTES } from "../../client/work/tasks/format/steps/step-format.ts";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import { readStepResults } from "../../client/work/tasks/listing/named-steps.ts";
-import { MAX_MESSAGE_BYTES } from "../../client/work/workflows/history/step-format.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { ApiError, badRequest } from "../api/errors.ts";

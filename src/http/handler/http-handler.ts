@@ -5,8 +5,8 @@
 import { SINGLE_ENDPOINT } from "../../client/context/unavailable.ts";
 import { Signatures } from "../../client/transactions/http/signature.ts";
 import { encodeBody } from "../../client/transactions/http/wire.ts";
-import { TASK_INFO, type TaskInfo } from "../../client/work/tasks/state/task-info.ts";
-import type { RunningTask } from "../../client/work/workflows/run/workflow-context.ts";
+import { TASK_INFO, type TaskInfo } from "../../client/work/tasks/format/task/task-info.ts";
+import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import { describeLoss } from "../../shared/arguments/json.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";

@@ -4,10 +4,10 @@
  * Calls are not numbered, because a replay skips those in finished steps, and concurrent ones have no fixed order.
  */
 import { createHash } from "node:crypto";
-import type { Attempt } from "../../client/work/tasks/worker/attempt.ts";
-import { attemptOf } from "../../client/work/tasks/worker/handler-context.ts";
-import { runIdOf } from "../../client/work/tasks/worker/run-id.ts";
-import type { RunningTask } from "../../client/work/workflows/run/workflow-context.ts";
+import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
+import type { Attempt } from "../../client/work/tasks/worker/attempt/attempt.ts";
+import { attemptOf } from "../../client/work/tasks/worker/attempt/handler-context.ts";
+import { runIdOf } from "../../client/work/tasks/worker/attempt/run-id.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
 
 /** What tells a call from the task's other calls. */

@@ -12,8 +12,8 @@
  */
 import type { Signatures } from "../../client/transactions/http/signature.ts";
 import { sha256 } from "../../client/transactions/sha256.ts";
-import type { TaskStep } from "../../client/work/tasks/listing/timeline.ts";
-import type { RunningTask } from "../../client/work/workflows/run/workflow-context.ts";
+import type { TaskStep } from "../../client/work/tasks/admin/listing/timeline.ts";
+import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
 import type { HttpCallbackOptions } from "./options.ts";
 import { errorOf, type Failure, failure, type Outcome, type ResponseOutcome } from "./outcome.ts";
 

@@ -1,7 +1,7 @@
 /** The context of one call in a child. Its methods become requests to the worker. */
 
-import { logTextOf } from "../../client/work/tasks/worker/log-text.ts";
-import { RUN_ID } from "../../client/work/tasks/worker/run-id.ts";
+import { logTextOf } from "../../client/work/tasks/worker/attempt/log-text.ts";
+import { RUN_ID } from "../../client/work/tasks/worker/attempt/run-id.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { asContext } from "../../shared/arguments/context.ts";
 import { type Kind, MEMBERS } from "../contexts.ts";

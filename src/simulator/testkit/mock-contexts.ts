@@ -1,15 +1,15 @@
 /** Contexts for unit tests that call a handler or a step's function directly. Nothing is stored, replayed or retried. */
 
-import type { TaskMessages } from "../../client/work/tasks/state/message-types.ts";
-import { TASK_INFO } from "../../client/work/tasks/state/task-info.ts";
-import type { TaskReceiveOptions } from "../../client/work/workflows/run/context.ts";
+import type { TaskMessages } from "../../client/work/tasks/format/task/message-types.ts";
+import { TASK_INFO } from "../../client/work/tasks/format/task/task-info.ts";
+import type { TaskReceiveOptions } from "../../client/work/tasks/run/context.ts";
 import type {
   ChildHandle,
   RunningStep,
   RunningTask,
   TaskRequest,
   TaskStepOptions,
-} from "../../client/work/workflows/run/workflow-context.ts";
+} from "../../client/work/tasks/run/workflow-context.ts";
 import { checkOptions, invalidArgument, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import { asContext } from "../../shared/arguments/context.ts";
 import * as is from "../../shared/arguments/rules.ts";

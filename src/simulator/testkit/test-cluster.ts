@@ -14,7 +14,7 @@ import type { Hold } from "../../client/coordination/hold.ts";
 import type { MultiHold } from "../../client/coordination/multi-lock.ts";
 import { DEFAULT_OUTAGE_TIMEOUT_MS } from "../../client/session/cluster-context.ts";
 import type { Session } from "../../client/session/session.ts";
-import { limitRunCache, NO_CACHE } from "../../client/work/tasks/worker/run-cache.ts";
+import { limitRunCache, NO_CACHE } from "../../client/work/tasks/worker/shared/run-cache.ts";
 import type { Logger } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { type EngineKind, engines } from "../../server/consensus/engines.ts";

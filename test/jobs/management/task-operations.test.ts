@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { toTaskError } from "../../../src/client/work/tasks/state/task-error.ts";
+import { toTaskError } from "../../../src/client/work/tasks/format/task/task-error.ts";
 import { NonRetryableError, Quorate, type TaskPage, type TaskPageOptions } from "../../../src/core.ts";
 import { addClient, type TestClient } from "../program.ts";
 

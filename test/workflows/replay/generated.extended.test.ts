@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { runInThisContext } from "node:vm";
 import { hasCode, OperationContext } from "../../../src/client/context/operation-context.ts";
 import { prefixRange } from "../../../src/client/kv/requests.ts";
-import { exportTaskAt } from "../../../src/client/work/workflows/replay/export-history.ts";
+import { exportTaskAt } from "../../../src/client/work/tasks/worker/replay/export-history.ts";
 import { NonRetryableError, type Quorate, type RunningTask } from "../../../src/index.ts";
 import { replayWorkflow, type TaskHistory, testCluster } from "../../../src/simulator/testkit/index.ts";
 import { defineErrors, LOSSY_TESTS } from "../generated/errors.ts";

@@ -1,6 +1,6 @@
 /**
  * Implements `tx.complete` and `tx.completeAll`, which complete tasks or a step if the application's SQL transaction commits.
- * `work/workflows/run/completions.ts` has the protocol. A call:
+ * `work/tasks/run/log/completions.ts` has the protocol. A call:
  *
  * 1. stages each result in the worker's memory;
  * 2. takes a lock and records each completion's key, in the application's transaction;
@@ -14,14 +14,14 @@ import { badValue, invalidArgument } from "../../../shared/arguments/check.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { markNonRetryable } from "../../work/handlers/non-retryable.ts";
-import { Attempt } from "../../work/tasks/worker/attempt.ts";
-import { attemptOf } from "../../work/tasks/worker/handler-context.ts";
 import {
   COMPLETE,
   type Completable,
   type CompletingTransaction,
   type StagedCompletion,
-} from "../../work/workflows/run/completions.ts";
+} from "../../work/tasks/run/log/completions.ts";
+import { Attempt } from "../../work/tasks/worker/attempt/attempt.ts";
+import { attemptOf } from "../../work/tasks/worker/attempt/handler-context.ts";
 import { Binding } from "./binding.ts";
 import { hexOf } from "./completion-table.ts";
 import { GuardedKeys } from "./guard.ts";

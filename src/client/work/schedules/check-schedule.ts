@@ -9,8 +9,8 @@ import {
   type Spec,
 } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { SUBMIT } from "../tasks/store/options.ts";
-import { rejectUnique } from "../tasks/store/unique-options.ts";
+import { SUBMIT } from "../tasks/store/options/options.ts";
+import { rejectUnique } from "../tasks/store/options/unique-options.ts";
 import { BOUNDS, boundsOption, checkBounds, PAUSED_AT, type ScheduleBounds } from "./bounds.ts";
 import { isPaused, type Schedule } from "./stored-schedule.ts";
 

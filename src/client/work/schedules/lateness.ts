@@ -3,7 +3,7 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { prefixRange } from "../../kv/requests.ts";
 import type { Sample } from "../../telemetry/instruments.ts";
-import { scanRange } from "../tasks/listing/record-scan.ts";
+import { scanRange } from "../tasks/admin/listing/record-scan.ts";
 import { nameOf, PREFIX, type StoredSchedule, tryDecodeSchedule } from "./stored-schedule.ts";
 
 const MAX_SCHEDULES = 10_000;

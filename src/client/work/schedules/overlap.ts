@@ -12,8 +12,8 @@ import { hasCode } from "../../context/operation-context.ts";
 import { namePrefix, textOfPart } from "../../kv/names.ts";
 import { timeOfStamp } from "../../kv/ordered-ids.ts";
 import { prefixRange, rangeRequest } from "../../kv/requests.ts";
-import { decodeRecord } from "../tasks/state/format.ts";
-import { TaskKeys } from "../tasks/state/keys.ts";
+import { decodeRecord } from "../tasks/format/task/format.ts";
+import { TaskKeys } from "../tasks/format/task/keys.ts";
 import { positionOf, type RunPosition, type StoredSchedule } from "./stored-schedule.ts";
 
 const PAGE_SIZE = 200;

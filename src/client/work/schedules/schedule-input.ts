@@ -4,7 +4,7 @@
  */
 
 import { type OperationContext } from "../../context/operation-context.ts";
-import { encodeJson, MAX_VALUE_BYTES } from "../tasks/state/record.ts";
+import { encodeJson, MAX_VALUE_BYTES } from "../tasks/format/task/record.ts";
 import { reencryptInput } from "../tasks/store/reencryption.ts";
 import { plainValue } from "../tasks/store/task-codec.ts";
 import { ciphertextOf, isEncoded, leaveUndecoded } from "../tasks/store/value-envelope.ts";

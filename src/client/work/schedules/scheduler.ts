@@ -27,7 +27,7 @@ import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { comparison, prefixRange, putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { commitShared } from "../storage/shared-commits.ts";
-import { isPermanentError } from "../tasks/state/errors.ts";
+import { isPermanentError } from "../tasks/format/errors.ts";
 import { isKeyMissing } from "../tasks/store/task-cipher.ts";
 import { StoredInput } from "../tasks/store/task-codec.ts";
 import type { TaskType } from "../tasks/tasks.ts";

@@ -9,9 +9,9 @@ import { decodeJson } from "../../kv/codec.ts";
 import { malformed } from "../../kv/errors.ts";
 import { keyPart, textOfPart } from "../../kv/names.ts";
 import { murmur53 } from "../../placement/murmur3.ts";
-import type { TaskLabels } from "../tasks/state/labels.ts";
-import { encodeJson } from "../tasks/state/record.ts";
-import { SUBMIT, type SubmitOptions } from "../tasks/store/options.ts";
+import type { TaskLabels } from "../tasks/format/task/labels.ts";
+import { encodeJson } from "../tasks/format/task/record.ts";
+import { SUBMIT, type SubmitOptions } from "../tasks/store/options/options.ts";
 import { allowedFrom, BOUNDS, type Bounded, PAUSED_AT, type ScheduleBounds, type StoredBounds } from "./bounds.ts";
 import type { When } from "./calendar.ts";
 

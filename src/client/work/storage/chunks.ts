@@ -23,7 +23,7 @@ export const CHUNK_BYTES: number = 256 * 1_024;
 const MAX_CHUNKS = MAX_OPS_PER_WRITE - 8;
 /** The limit of a message, of a task's input, result and checkpoint, and of a step's result. */
 export const MAX_PAYLOAD_BYTES: number = MAX_CHUNKS * CHUNK_BYTES;
-/** Keeps each range response within the size limit of every store. Stored data depends on it (`../workflows/history/staged-input.ts`). */
+/** Keeps each range response within the size limit of every store. Stored data depends on it (`../tasks/format/steps/staged-input.ts`). */
 export const CHUNKS_PER_READ = 8;
 
 export type ReadRange = (request: RangeRequest) => Promise<readonly KeyValue[]>;

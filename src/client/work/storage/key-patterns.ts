@@ -1,7 +1,7 @@
 /**
  * What a store may assume about the keys of tasks and queues, `task/<type>//<path>` and `queue/<name>//<path>`, in order to
  * notify fewer clients. It is constant, because a writer applies it for listeners in other processes, of any release.
- * `../tasks/state/keys.ts` and `../queue/store/layout.ts` build the keys.
+ * `../tasks/format/task/keys.ts` and `../queue/store/layout.ts` build the keys.
  */
 export const KEY_PATTERNS: {
   /** The prefix of the keys whose writes are routed. Those of other keys are broadcast. */
@@ -14,7 +14,7 @@ export const KEY_PATTERNS: {
   readonly watchedByFew: RegExp;
   /** Matches the start of a key that a handle watches, up to the task's ID: its record, steps or progress. */
   readonly ofOneTask: RegExp;
-  /** A POSIX pattern for the keys of finished tasks (`../tasks/state/endings.ts`), which share a lease but are independent. */
+  /** A POSIX pattern for the keys of finished tasks (`../tasks/format/endings.ts`), which share a lease but are independent. */
   readonly finishedTask: string;
 } = {
   routed: "task/",

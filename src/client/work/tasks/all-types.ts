@@ -7,11 +7,11 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { readableNames } from "../../kv/list-names.ts";
 import { identifier } from "../../kv/names.ts";
+import { checkFilter, FILTER, type TaskFilter, type TaskScanProgress } from "./admin/listing/filter.ts";
+import { checkCount, LIST, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
 import { type CancelAllOptions, checkCancelAll, checkPurge, type TaskPurgeOptions } from "./bulk-changes.ts";
+import { recipientTypeOf } from "./format/task/sending-task.ts";
 import { checkPause, MAX_DATE_MS } from "./limits/set-limits.ts";
-import { checkFilter, FILTER, type TaskFilter, type TaskScanProgress } from "./listing/filter.ts";
-import { checkCount, LIST, type TaskCountOptions, type TaskSummary } from "./listing/list.ts";
-import { recipientTypeOf } from "./state/sending-task.ts";
 import type { TaskType } from "./task-type.ts";
 
 /** Options of `Tasks.pauseKey`. */

@@ -6,14 +6,9 @@ import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { BULK, type BulkOptions, batchesOf, oneOrMore } from "../storage/bulk.ts";
-import { cancelAllFailed, cancelAllWithDescendants } from "../workflows/repair/cancel-descendants.ts";
-import { type FailedTask, readFailedTasks } from "../workflows/repair/failed-task.ts";
-import { warnIfRefused } from "../workflows/repair/retried-children.ts";
-import { RETRY, resubmit, type TaskRetryOptions } from "../workflows/repair/retry.ts";
-import { removal, removeErrorTexts } from "./changes/remove.ts";
-import { removeMessagesTo } from "./changes/remove-messages.ts";
-import { deleteStaleLabels } from "./changes/stale-labels.ts";
-import { countTasks } from "./listing/counts.ts";
+import { removal, removeErrorTexts } from "./admin/changes/remove.ts";
+import { removeMessagesTo } from "./admin/changes/remove-messages.ts";
+import { countTasks } from "./admin/listing/counts.ts";
 import {
   checkFilter,
   isUnfinished,
@@ -22,14 +17,19 @@ import {
   type Search,
   selectionOf,
   type TaskScanOptions,
-} from "./listing/filter.ts";
-import { labelSource } from "./listing/label-index.ts";
-import { scanTasks } from "./listing/list.ts";
-import { Matcher } from "./listing/match.ts";
-import { scanRange } from "./listing/record-scan.ts";
-import { sourcesOf } from "./listing/sources.ts";
-import type { Wording } from "./state/advice.ts";
-import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "./state/stage.ts";
+} from "./admin/listing/filter.ts";
+import { labelSource } from "./admin/listing/label-index.ts";
+import { scanTasks } from "./admin/listing/list.ts";
+import { Matcher } from "./admin/listing/match.ts";
+import { scanRange } from "./admin/listing/record-scan.ts";
+import { sourcesOf } from "./admin/listing/sources.ts";
+import { cancelAllFailed, cancelAllWithDescendants } from "./admin/repair/cancel-descendants.ts";
+import { type FailedTask, readFailedTasks } from "./admin/repair/failed-task.ts";
+import { warnIfRefused } from "./admin/repair/retried-children.ts";
+import { RETRY, resubmit, type TaskRetryOptions } from "./admin/repair/retry.ts";
+import type { Wording } from "./format/advice.ts";
+import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "./format/stage.ts";
+import { deleteStaleLabels } from "./legacy/stale-labels.ts";
 import { changeTasks, readTasks, TASKS_PER_CHANGE, type TaskChange } from "./store/stored-task.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 

@@ -9,17 +9,9 @@ import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/o
 import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { readKeys } from "../../kv/multi-read.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
-import { stepName } from "../workflows/history/step-format.ts";
-import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "../workflows/messages/mailbox.ts";
-import { CANCEL, cancelWithDescendants, type TaskCancelOptions } from "../workflows/repair/cancel-descendants.ts";
-import { cancelUnlessDone } from "../workflows/repair/cancel-failed.ts";
-import { RETRY, retryTask, type TaskRetryOptions } from "../workflows/repair/retry.ts";
-import { rewindTask, type TaskRewindOptions, type TaskRewindResult } from "../workflows/repair/rewind.ts";
-import { type StepSelector, stepSelector } from "../workflows/repair/step-selector.ts";
-import { wakeTask } from "../workflows/repair/wake.ts";
-import { completeCancellations } from "./changes/cancel.ts";
-import { REMOVE, removeTask, type TaskRemoveOptions } from "./changes/remove.ts";
-import { type RescheduleOptions, rescheduleTask } from "./changes/reschedule.ts";
+import { completeCancellations } from "./admin/changes/cancel.ts";
+import { REMOVE, removeTask, type TaskRemoveOptions } from "./admin/changes/remove.ts";
+import { type RescheduleOptions, rescheduleTask } from "./admin/changes/reschedule.ts";
 import {
   OutputReader,
   PUBLISHED,
@@ -27,17 +19,25 @@ import {
   type TaskPublishedOptions,
   type TaskStreamEntry,
   type TaskStreamOptions,
-} from "./listing/output-reader.ts";
-import { addDetails, readStatus, type TaskDetails, type TaskStatus } from "./listing/status.ts";
-import { lookUpStep } from "./listing/step-lookup.ts";
-import { monitorTask } from "./listing/stuck-task.ts";
-import type { TaskStep } from "./listing/timeline.ts";
+} from "./admin/listing/output-reader.ts";
+import { addDetails, readStatus, type TaskDetails, type TaskStatus } from "./admin/listing/status.ts";
+import { lookUpStep } from "./admin/listing/step-lookup.ts";
+import { monitorTask } from "./admin/listing/stuck-task.ts";
+import type { TaskStep } from "./admin/listing/timeline.ts";
+import { sendMessage, type TaskMessageOptions, type TaskMessageSent } from "./admin/messages/mailbox.ts";
+import { CANCEL, cancelWithDescendants, type TaskCancelOptions } from "./admin/repair/cancel-descendants.ts";
+import { cancelUnlessDone } from "./admin/repair/cancel-failed.ts";
+import { RETRY, retryTask, type TaskRetryOptions } from "./admin/repair/retry.ts";
+import { rewindTask, type TaskRewindOptions, type TaskRewindResult } from "./admin/repair/rewind.ts";
+import { type StepSelector, stepSelector } from "./admin/repair/step-selector.ts";
+import { wakeTask } from "./admin/repair/wake.ts";
+import { taskCancelled, taskFailed, taskUnknown } from "./format/errors.ts";
+import { stepName } from "./format/steps/step-format.ts";
+import { decodeRecord } from "./format/task/format.ts";
+import type { TaskLog } from "./format/task/log-format.ts";
+import type { AnyName, MessageArguments, MessageName, TaskMessages } from "./format/task/message-types.ts";
+import { decodeValue, type TaskRecord, type TaskReference } from "./format/task/record.ts";
 import { sendRequest } from "./request.ts";
-import { taskCancelled, taskFailed, taskUnknown } from "./state/errors.ts";
-import { decodeRecord } from "./state/format.ts";
-import type { TaskLog } from "./state/log-format.ts";
-import type { AnyName, MessageArguments, MessageName, TaskMessages } from "./state/message-types.ts";
-import { decodeValue, type TaskRecord, type TaskReference } from "./state/record.ts";
 import { readHistory } from "./store/history.ts";
 import { readResult } from "./store/outcome.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";

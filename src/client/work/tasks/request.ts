@@ -1,19 +1,19 @@
-/** The caller's side of a request: sends a message, and waits for its outcome (`../workflows/history/request-format.ts`). */
+/** The caller's side of a request: sends a message, and waits for its outcome (`./format/steps/request-format.ts`). */
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { identifier } from "../../kv/names.ts";
-import { valueOf } from "../workflows/history/step-format.ts";
+import { OutputReader, type RequestOutcome } from "./admin/listing/output-reader.ts";
 import {
   type FindTask,
   type GivenMessage,
   sendMessage,
   startOptions,
   type TaskMessageOptions,
-} from "../workflows/messages/mailbox.ts";
-import { OutputReader, type RequestOutcome } from "./listing/output-reader.ts";
+} from "./admin/messages/mailbox.ts";
+import { valueOf } from "./format/steps/step-format.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 
 const CALL = "task.request";

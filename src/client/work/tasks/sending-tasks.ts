@@ -19,8 +19,7 @@ import { identifier } from "../../kv/names.ts";
 import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { markNonRetryable, NonRetryableError } from "../handlers/non-retryable.ts";
-import { stepName } from "../workflows/history/step-format.ts";
-import { checkMessageKeys } from "../workflows/messages/key-check.ts";
+import { checkMessageKeys } from "./admin/messages/key-check.ts";
 import {
   checkMessageValue,
   encodeMessageValue,
@@ -28,15 +27,16 @@ import {
   nullMessage,
   sendMessage,
   type TaskMessageSent,
-} from "../workflows/messages/mailbox.ts";
-import type { RunningTask } from "../workflows/run/workflow-context.ts";
-import { type TaskLabels, taskLabels } from "./state/labels.ts";
-import { encodeJson } from "./state/record.ts";
-import { RECIPIENT_LABEL, recipientLabelOf, type SendingInput } from "./state/sending-task.ts";
-import type { TaskOptions } from "./store/options.ts";
+} from "./admin/messages/mailbox.ts";
+import { stepName } from "./format/steps/step-format.ts";
+import { type TaskLabels, taskLabels } from "./format/task/labels.ts";
+import { encodeJson } from "./format/task/record.ts";
+import { RECIPIENT_LABEL, recipientLabelOf, type SendingInput } from "./format/task/sending-task.ts";
+import type { RunningTask } from "./run/workflow-context.ts";
+import type { TaskOptions } from "./store/options/options.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
-import type { Attempt } from "./worker/attempt.ts";
-import { attemptOf } from "./worker/handler-context.ts";
+import type { Attempt } from "./worker/attempt/attempt.ts";
+import { attemptOf } from "./worker/attempt/handler-context.ts";
 
 /** Options of `tx.send` for a task. */
 export interface TransactionMessageOptions extends CallOptions {

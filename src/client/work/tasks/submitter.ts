@@ -20,26 +20,32 @@ import type { ExtraOps, MessageLocation } from "../queue/store/new-message.ts";
 import type { OwnerSendOptions } from "../queue/store/send-options.ts";
 import { type DebouncedOptions, rejectDebounceInTransaction, rejectDebounceWithId } from "../storage/debounce.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
-import { submitDebounced } from "./changes/debounced-submit.ts";
-import { namesItself, requireDuplicate, warnAboutCycle } from "./changes/dependency-cycles.ts";
-import { stagedQueueTimeout, startQueueTimeout } from "./changes/queue-timeouts.ts";
-import { submitUnique } from "./changes/unique-submit.ts";
+import { submitDebounced } from "./admin/changes/debounced-submit.ts";
+import { namesItself, requireDuplicate, warnAboutCycle } from "./admin/changes/dependency-cycles.ts";
+import { stagedQueueTimeout, startQueueTimeout } from "./admin/changes/queue-timeouts.ts";
+import { submitUnique } from "./admin/changes/unique-submit.ts";
+import { submissionError } from "./format/errors.ts";
+import { absentTask } from "./format/stage.ts";
+import { locationOf, TASK_HEADER } from "./format/task/format.ts";
+import { encodeLimitKey } from "./format/task/keys.ts";
+import { isEmpty } from "./format/task/labels.ts";
+import type { TaskMessages } from "./format/task/message-types.ts";
+import type { Job, TaskReference } from "./format/task/record.ts";
 import { TaskHandle } from "./handle.ts";
-import { submissionError } from "./state/errors.ts";
-import { locationOf, TASK_HEADER } from "./state/format.ts";
-import { encodeLimitKey } from "./state/keys.ts";
-import { isEmpty } from "./state/labels.ts";
-import type { TaskMessages } from "./state/message-types.ts";
-import type { Job, TaskReference } from "./state/record.ts";
-import { absentTask } from "./state/stage.ts";
 import type { DirectWait } from "./store/direct-waits.ts";
-import { type AnyTaskOptions, SUBMIT, type SubmitOptions, type TaskSubmission, withDelay } from "./store/options.ts";
+import {
+  type AnyTaskOptions,
+  SUBMIT,
+  type SubmitOptions,
+  type TaskSubmission,
+  withDelay,
+} from "./store/options/options.ts";
+import { rejectUnique, type UniqueOptions } from "./store/options/unique-options.ts";
 import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
 import { changeOf } from "./store/stored-task.ts";
 import { isKeyMissing } from "./store/task-cipher.ts";
 import { JOB, StoredInput } from "./store/task-codec.ts";
 import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
-import { rejectUnique, type UniqueOptions } from "./store/unique-options.ts";
 import { ciphertextOf } from "./store/value-envelope.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */

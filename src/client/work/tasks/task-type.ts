@@ -12,9 +12,17 @@ import { BATCH, batchSettings } from "../handlers/batches/options.ts";
 import { type WorkerInfo, workersOf } from "../handlers/worker-registry.ts";
 import { Queue } from "../queue/queue.ts";
 import type { QueueServices } from "../queue/queue-state.ts";
-import { ErrorCatalog } from "../workflows/options/error-catalog.ts";
-import type { ChildType } from "../workflows/run/children.ts";
-import type { RunningTaskHandler } from "../workflows/run/workflow-context.ts";
+import { readBacklog } from "./admin/listing/backlog.ts";
+import type { TaskStages } from "./admin/listing/counts.ts";
+import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./admin/listing/counts.ts";
+import {
+  countMatches,
+  listTasks,
+  type TaskCountOptions,
+  type TaskListOptions,
+  type TaskSummary,
+} from "./admin/listing/list.ts";
+import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./admin/listing/page.ts";
 import {
   type CancelAllOptions,
   cancelAll,
@@ -25,38 +33,30 @@ import {
   retryFailed,
   type TaskPurgeOptions,
 } from "./bulk-changes.ts";
+import type { TaskStage, TaskState } from "./format/stage.ts";
+import { type Activity, decodeActivity } from "./format/task/activity.ts";
+import { TaskKeys } from "./format/task/keys.ts";
+import type { DeclaredMessages, TaskMessages } from "./format/task/message-types.ts";
+import type { Job } from "./format/task/record.ts";
+import { type SendingInput, sendingTypeOf } from "./format/task/sending-task.ts";
 import { TaskHandle } from "./handle.ts";
 import { type KeyLimitChanges, readLimits, setLimits } from "./limits/set-limits.ts";
-import { readBacklog } from "./listing/backlog.ts";
-import type { TaskStages } from "./listing/counts.ts";
-import { countStages, countTasks, STAGES, type TaskStagesOptions } from "./listing/counts.ts";
-import {
-  countMatches,
-  listTasks,
-  type TaskCountOptions,
-  type TaskListOptions,
-  type TaskSummary,
-} from "./listing/list.ts";
-import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./listing/page.ts";
+import type { ChildType } from "./run/steps/children.ts";
+import type { RunningTaskHandler } from "./run/workflow-context.ts";
 import { SENDING_CONCURRENCY, SENDING_OPTIONS, sendingHandlerOf } from "./sending-tasks.ts";
-import { type Activity, decodeActivity } from "./state/activity.ts";
-import { TaskKeys } from "./state/keys.ts";
-import type { DeclaredMessages, TaskMessages } from "./state/message-types.ts";
-import type { Job } from "./state/record.ts";
-import { type SendingInput, sendingTypeOf } from "./state/sending-task.ts";
-import type { TaskStage, TaskState } from "./state/stage.ts";
-import { type AnyTaskOptions, type SubmitOptions, TASK, type TaskSubmission } from "./store/options.ts";
-import type { KeyOverride } from "./store/override-format.ts";
+import { ErrorCatalog } from "./store/options/error-catalog.ts";
+import { type AnyTaskOptions, type SubmitOptions, TASK, type TaskSubmission } from "./store/options/options.ts";
+import type { KeyOverride } from "./store/options/override-format.ts";
+import type { MessageSchemas } from "./store/options/schema.ts";
 import { ResultLeases } from "./store/result-leases.ts";
-import type { MessageSchemas } from "./store/schema.ts";
 import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-codec.ts";
 import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
 import type { TaskTypeState } from "./store/type-state.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
-import type { Handler } from "./worker/attempt.ts";
+import type { Handler } from "./worker/attempt/attempt.ts";
+import { attemptRulesOf } from "./worker/attempt/task-message.ts";
 import type { TaskBatchHandler } from "./worker/batch-task.ts";
 import { startWorker } from "./worker/start-worker.ts";
-import { attemptRulesOf } from "./worker/task-message.ts";
 import {
   type TaskBatching,
   type TaskBatchOptions,

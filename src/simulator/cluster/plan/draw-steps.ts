@@ -1,5 +1,5 @@
 /** Generates the plan of the workload for durable steps, from its own PRNG stream. */
-import type { RunCacheLimits } from "../../../client/work/tasks/worker/run-cache.ts";
+import type { RunCacheLimits } from "../../../client/work/tasks/worker/shared/run-cache.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
 import { pick } from "./pick.ts";

@@ -4,7 +4,7 @@ import { allFinished } from "../../../client/context/all-finished.ts";
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
-import type { SubmitOptions, TaskOptions } from "../../../client/work/tasks/store/options.ts";
+import type { SubmitOptions, TaskOptions } from "../../../client/work/tasks/store/options/options.ts";
 import type { TaskContext } from "../../../client/work/tasks/store/task-context.ts";
 import type { TaskType } from "../../../client/work/tasks/task-type.ts";
 import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";

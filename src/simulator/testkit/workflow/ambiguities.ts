@@ -1,10 +1,10 @@
 /** Finds the ambiguous calls and retries that a worker would refuse. */
 
 import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
+import { checkRetry } from "../../../client/work/tasks/admin/repair/retry.ts";
+import { uncertainOwner } from "../../../client/work/tasks/format/ambiguity.ts";
+import { StepPromise } from "../../../client/work/tasks/run/guesses/step-promise.ts";
 import type { TaskTypeContext } from "../../../client/work/tasks/store/type-context.ts";
-import { uncertainOwner } from "../../../client/work/workflows/history/ambiguity.ts";
-import { checkRetry } from "../../../client/work/workflows/repair/retry.ts";
-import { StepPromise } from "../../../client/work/workflows/run/guesses/step-promise.ts";
 
 /**
  * Reports the writes on a task's context while a step has no result. A worker refuses them only while the step's function

@@ -3,9 +3,9 @@
  * promises of steps are returned untouched, because subscribing to one tells the task that the handler awaits it.
  */
 import { AsyncLocalStorage } from "node:async_hooks";
+import { StepPromise } from "../../../client/work/tasks/run/guesses/step-promise.ts";
+import type { RunningStep, TaskRequest } from "../../../client/work/tasks/run/workflow-context.ts";
 import type { TaskContext } from "../../../client/work/tasks/store/task-context.ts";
-import { StepPromise } from "../../../client/work/workflows/run/guesses/step-promise.ts";
-import type { RunningStep, TaskRequest } from "../../../client/work/workflows/run/workflow-context.ts";
 import { Observations } from "./observations.ts";
 import { type Execution, type Pins, pinnedOutcome, type Unreliability } from "./pins.ts";
 import { type HandlerRun, type ReplayMode, Replays } from "./replays.ts";

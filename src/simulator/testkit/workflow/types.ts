@@ -1,6 +1,6 @@
 import type { Quorate } from "../../../client/api/quorate.ts";
+import type { TaskMessages } from "../../../client/work/tasks/format/task/message-types.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
-import type { TaskMessages } from "../../../client/work/tasks/state/message-types.ts";
 
 /**
  * Defines the workflow and its children with `q.tasks.define()`, without starting them, and returns the workflow. It is

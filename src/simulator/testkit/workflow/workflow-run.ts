@@ -3,11 +3,11 @@
  * clients' wall clocks jump to the next due time, so a month costs no more than a second.
  */
 import type { Quorate } from "../../../client/api/quorate.ts";
-import type { TaskDetails } from "../../../client/work/tasks/listing/status.ts";
+import type { TaskDetails } from "../../../client/work/tasks/admin/listing/status.ts";
+import { isAmbiguity } from "../../../client/work/tasks/format/ambiguity.ts";
+import { childTypeOf } from "../../../client/work/tasks/run/steps/children.ts";
+import type { RunningTaskHandler } from "../../../client/work/tasks/run/workflow-context.ts";
 import type { TaskDefinition, TaskOptions } from "../../../client/work/tasks/tasks.ts";
-import { isAmbiguity } from "../../../client/work/workflows/history/ambiguity.ts";
-import { childTypeOf } from "../../../client/work/workflows/run/children.ts";
-import type { RunningTaskHandler } from "../../../client/work/workflows/run/workflow-context.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { invalid } from "../options.ts";

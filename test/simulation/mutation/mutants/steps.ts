@@ -13,7 +13,7 @@ export const steps: readonly Mutant[] = [
     profile: "paused workflows",
     patches: [
       {
-        file: `${tasks}/worker/claimed-task.ts`,
+        file: `${tasks}/worker/attempt/claimed-task.ts`,
         text: "operations.length === 0 ? undefined : await delivery.write(operations);",
         replacement:
           "void (await delivery.claim.session.store.txn({ compare: [], success: operations, failure: [] }));",
@@ -27,7 +27,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, keys",
     patches: [
       {
-        file: "src/client/work/workflows/run/step-functions.ts",
+        file: "src/client/work/tasks/run/steps/step-functions.ts",
         text: "      key: idempotencyKey(step),",
         replacement: '      key: idempotencyKey(step) + ":" + step.startedAt,',
       },
@@ -40,7 +40,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, retry",
     patches: [
       {
-        file: "src/client/work/workflows/repair/retry-plan.ts",
+        file: "src/client/work/tasks/admin/repair/retry-plan.ts",
         text: "  return { orphans,",
         replacement:
           '  for (const step of steps) if (step.kind === "step") data.delete(PATHS.step(step));\n  return { orphans,',
@@ -54,7 +54,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, no lost wake-up",
     patches: [
       {
-        file: `${tasks}/state/transitions.ts`,
+        file: `${tasks}/format/transitions.ts`,
         text: '    compare.push(comparison(notices, { modRevision: seenRevision + 1 }, "<", prefixEnd(notices)));\n',
         replacement: "",
       },
@@ -79,7 +79,7 @@ export const steps: readonly Mutant[] = [
     description: "A receive does not delete its message from the store, so a later run receives it again.",
     source: "docs/internals/steps.md, message or timeout",
     patches: [
-      { file: "src/client/work/workflows/run/step-log.ts", text: "      values.set(path, null);\n", replacement: "" },
+      { file: "src/client/work/tasks/run/log/step-log.ts", text: "      values.set(path, null);\n", replacement: "" },
     ],
   },
   {
@@ -89,7 +89,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, the send transaction",
     patches: [
       {
-        file: "src/client/work/workflows/messages/mailbox.ts",
+        file: "src/client/work/tasks/admin/messages/mailbox.ts",
         text: '  if (found.has(idKey)) return "duplicate";\n',
         replacement: "",
       },
@@ -102,9 +102,9 @@ export const steps: readonly Mutant[] = [
       "A call stores its step after submitting the child, so a crash in between leaves a child without a call.",
     source: "docs/internals/steps.md, the call transaction",
     patches: [
-      { file: "src/client/work/workflows/run/children.ts", text: "success: [put],", replacement: "success: []," },
+      { file: "src/client/work/tasks/run/steps/children.ts", text: "success: [put],", replacement: "success: []," },
       {
-        file: "src/client/work/workflows/run/children.ts",
+        file: "src/client/work/tasks/run/steps/children.ts",
         text: "  if (isWritten) return { step, ending: null };",
         replacement: "  if (isWritten) return await log.write({ step }).then(() => ({ step, ending: null }));",
       },
@@ -118,7 +118,7 @@ export const steps: readonly Mutant[] = [
     profile: "cancelled workflows",
     patches: [
       {
-        file: `${tasks}/changes/finish-unclaimed.ts`,
+        file: `${tasks}/admin/changes/finish-unclaimed.ts`,
         text: "archive, parent }",
         replacement: "archive, parent: undefined }",
       },
@@ -132,7 +132,7 @@ export const steps: readonly Mutant[] = [
     profile: "cancelled workflows",
     patches: [
       {
-        file: `${tasks}/changes/finish-unclaimed.ts`,
+        file: `${tasks}/admin/changes/finish-unclaimed.ts`,
         text: "  if (archive !== null) await withSteps?.(archive.data);\n",
         replacement: "",
       },
@@ -161,7 +161,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario retries",
     patches: [
       {
-        file: "src/client/work/workflows/run/step-retries.ts",
+        file: "src/client/work/tasks/run/steps/step-retries.ts",
         text: "{ ...step, dueAt, error }",
         replacement: "{ ...step, failures: undefined, dueAt, error }",
       },
@@ -174,7 +174,7 @@ export const steps: readonly Mutant[] = [
     source: "the documentation of TaskStepOptions.timeoutMs",
     profile: "scenario retries",
     patches: [
-      { file: "src/client/work/workflows/run/step-functions.ts", text: "      reject(error);\n", replacement: "" },
+      { file: "src/client/work/tasks/run/steps/step-functions.ts", text: "      reject(error);\n", replacement: "" },
     ],
   },
   {
@@ -184,7 +184,11 @@ export const steps: readonly Mutant[] = [
     source: "the documentation of TaskOptions.deadlineMs",
     profile: "scenario deadline",
     patches: [
-      { file: `${tasks}/worker/claimed-task.ts`, text: "Math.min(dueMs, this.#deadlineAt)", replacement: "dueMs" },
+      {
+        file: `${tasks}/worker/attempt/claimed-task.ts`,
+        text: "Math.min(dueMs, this.#deadlineAt)",
+        replacement: "dueMs",
+      },
     ],
   },
   {
@@ -193,7 +197,7 @@ export const steps: readonly Mutant[] = [
     description: "A suspended task is cancelled without a worker, so its cleanup steps never run.",
     source: "the documentation of RunningTask.onCancel",
     profile: "scenario cleanup",
-    patches: [{ file: `${tasks}/changes/cancel.ts`, text: "    root + PATHS.cleanups,\n", replacement: "" }],
+    patches: [{ file: `${tasks}/admin/changes/cancel.ts`, text: "    root + PATHS.cleanups,\n", replacement: "" }],
   },
   {
     ...common,
@@ -203,7 +207,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario continuation",
     patches: [
       {
-        file: "src/client/work/workflows/run/carry-over.ts",
+        file: "src/client/work/tasks/run/log/carry-over.ts",
         text: "received.messages - KEPT_MESSAGE_IDS",
         replacement: "received.messages",
       },
@@ -217,7 +221,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario continuation",
     patches: [
       {
-        file: "src/client/work/workflows/messages/mailbox.ts",
+        file: "src/client/work/tasks/admin/messages/mailbox.ts",
         text: "id: taskId }, writes)",
         replacement: "id: taskId }, [])",
       },
@@ -231,7 +235,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario publish",
     patches: [
       {
-        file: "src/client/work/workflows/run/carry-over.ts",
+        file: "src/client/work/tasks/run/log/carry-over.ts",
         text: "  await trimStreams(log);\n",
         replacement:
           "  await trimStreams(log);\n  for (const path of [...log.data.keys()]) if (path.startsWith(OUTPUTS.allPublished)) await log.put(new Map([[path, null]]));\n",
@@ -246,7 +250,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario stream",
     patches: [
       {
-        file: "src/client/work/workflows/run/outputs.ts",
+        file: "src/client/work/tasks/run/steps/outputs.ts",
         text: "headsIn(this.#parts.log.data)",
         replacement: "new Map()",
       },
@@ -260,7 +264,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario patch",
     patches: [
       {
-        file: "src/client/work/workflows/run/deploy-guards.ts",
+        file: "src/client/work/tasks/run/steps/deploy-guards.ts",
         text: "    if (stored === undefined) runner.mark(path, String(answer));\n",
         replacement: "",
       },
@@ -274,7 +278,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario spawn",
     patches: [
       {
-        file: "src/client/work/workflows/run/child-calls.ts",
+        file: "src/client/work/tasks/run/steps/child-calls.ts",
         text: "{ id: key, signal }",
         replacement: "{ id: message, signal }",
       },
@@ -289,7 +293,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario heldSlot",
     patches: [
       {
-        file: `${tasks}/worker/claimed-task.ts`,
+        file: `${tasks}/worker/attempt/claimed-task.ts`,
         text: "carried, effects, keepsSlot }",
         replacement: "carried, effects }",
       },
@@ -303,7 +307,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario request",
     patches: [
       {
-        file: "src/client/work/workflows/run/carry-over.ts",
+        file: "src/client/work/tasks/run/log/carry-over.ts",
         text: "at >= KEPT_REQUESTS",
         replacement: "at < KEPT_REQUESTS",
       },
@@ -318,7 +322,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario request",
     patches: [
       {
-        file: "src/client/work/workflows/run/step-runner.ts",
+        file: "src/client/work/tasks/run/steps/step-runner.ts",
         text: "finish = { ...finish, writes: call.writesOnMessage(step, message.id) };",
         replacement: "",
       },
@@ -333,7 +337,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario race",
     patches: [
       {
-        file: "src/client/work/workflows/run/step-retries.ts",
+        file: "src/client/work/tasks/run/steps/step-retries.ts",
         text: "runner.replay.isBehind ? started.startedAt : undefined",
         replacement: "undefined",
       },

@@ -170,7 +170,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A task's effects are committed before its result, in a separate transaction, so a crash in between applies them twice.",
-    source: "client/work/tasks/worker/attempt.ts; exactly-once effects",
+    source: "client/work/tasks/worker/attempt/attempt.ts; exactly-once effects",
     engine: "any",
     profile: "tasks",
     patches: [
@@ -319,7 +319,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/client/work/tasks/changes/unique-submit.ts",
+        file: "src/client/work/tasks/admin/changes/unique-submit.ts",
         text: "compare: [isMarkerUnchanged]",
         replacement: "compare: []",
       },
@@ -334,7 +334,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/client/work/tasks/worker/task-message.ts",
+        file: "src/client/work/tasks/worker/attempt/task-message.ts",
         text: 'remembersRuns: job.unique?.until === "started"',
         replacement: "remembersRuns: false",
       },
@@ -349,7 +349,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/client/work/tasks/state/unique-marker.ts",
+        file: "src/client/work/tasks/format/unique-marker.ts",
         text: "compare: [comparison(key, { value })]",
         replacement: "compare: []",
       },
@@ -442,7 +442,7 @@ export const work: readonly Mutant[] = [
     profile: "worker outages",
     patches: [
       {
-        file: "src/client/work/tasks/worker/claimed-task.ts",
+        file: "src/client/work/tasks/worker/attempt/claimed-task.ts",
         text: "isCounted: false, savesRecord: true",
         replacement: "isCounted: true, savesRecord: true",
       },

@@ -1,6 +1,6 @@
 /** Runs the compiled program of each family, with the features that the grammar lacks. */
 import { runInThisContext } from "node:vm";
-import { CHILD } from "../../../../src/client/work/workflows/run/children.ts";
+import { CHILD } from "../../../../src/client/work/tasks/run/steps/children.ts";
 import type {
   BatchContext,
   ChildOptions,

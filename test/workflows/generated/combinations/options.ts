@@ -1,5 +1,5 @@
 /** The dimensions that are options of a client, a type, a worker or a submission. */
-import { DEFAULT_STEPS } from "../../../../src/client/work/workflows/options/step-defaults.ts";
+import { DEFAULT_STEPS } from "../../../../src/client/work/tasks/store/options/step-defaults.ts";
 import type {
   BatchOptions,
   QuorateOptions,

@@ -3,7 +3,7 @@
  * workers would otherwise take a committed transaction for a rollback, and repeat it.
  */
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
-import { type Completion, decodeItem, encodeItem, PATHS } from "../../../work/workflows/history/step-format.ts";
+import { type Completion, decodeItem, encodeItem, PATHS } from "../../../work/tasks/format/steps/step-format.ts";
 import { byteaArray, bytesOf } from "../store/wire.ts";
 import type { AdminConnection } from "./admin-connection.ts";
 

@@ -12,7 +12,7 @@ import { messageOf } from "../../../context/error-message.ts";
 import { type EndSignal, hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { isTransient, outlasts } from "../../../drivers/policy/failure-policy.ts";
 import { transactWith } from "../../../transactions/store/staged-writes.ts";
-import { recipientTypeOf } from "../../../work/tasks/state/sending-task.ts";
+import { recipientTypeOf } from "../../../work/tasks/format/task/sending-task.ts";
 import type { TaskType } from "../../../work/tasks/task-type.ts";
 import type { Tasks } from "../../../work/tasks/tasks.ts";
 import { ROW_VERSION } from "../sql/protocol.ts";

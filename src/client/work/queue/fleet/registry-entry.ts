@@ -50,7 +50,7 @@ export class RegistryEntry {
     if (announced?.offersRecord) {
       const compare = [comparison(layout.registrations, { createRevision: 0 }, "=", prefixEnd(layout.registrations))];
       const request = { compare, success: [putOp(layout.settings, announced.encoded)], failure: [] };
-      // This shares the registration's transaction. If it fails, `../../tasks/worker/settings-keeper.ts` writes the record.
+      // This shares the registration's transaction. If it fails, `../../tasks/worker/services/settings-keeper.ts` writes the record.
       batcher.add({ ...write, request }).catch(() => undefined);
     }
     const consumers = getPrefixOp(layout.consumers);

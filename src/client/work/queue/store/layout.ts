@@ -189,7 +189,7 @@ export class Layout {
     return `${this.writers}limit-window`;
   }
   /**
-   * A task type's settings; see `../../tasks/store/type-settings.ts`. It is among the markers because every worker's role
+   * A task type's settings; see `../../tasks/store/options/type-settings.ts`. It is among the markers because every worker's role
    * covers that prefix, and no release lists or watches it.
    */
   get settings(): ByteString {

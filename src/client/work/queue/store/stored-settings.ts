@@ -1,7 +1,7 @@
 /**
  * What a client knows of the stored settings of one task type, queue or topic. One request reads the format key, which is
  * also the encryption mark (`format-version.ts`), the optional entries below it, and a task type's record
- * (`../../tasks/store/type-settings.ts`). For a user who may not read them, there are none.
+ * (`../../tasks/store/options/type-settings.ts`). For a user who may not read them, there are none.
  *
  * This copy can be out of date, so sends keep their own guard. But a server logs even the writes that it refuses, so a
  * client also reads the mark before it first sends plain text.

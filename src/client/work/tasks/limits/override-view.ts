@@ -9,10 +9,10 @@ import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.t
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { malformed } from "../../../kv/errors.ts";
 import { deleteOp } from "../../../kv/requests.ts";
-import { encodeLimitKey, type Signal } from "../state/keys.ts";
+import { encodeLimitKey, type Signal } from "../format/task/keys.ts";
 import { CheckLoop } from "../store/check-loop.ts";
-import type { KeyLimits } from "../store/options.ts";
-import { decodeOverride, isReadable } from "../store/override-format.ts";
+import type { KeyLimits } from "../store/options/options.ts";
+import { decodeOverride, isReadable } from "../store/options/override-format.ts";
 import type { Section, Service } from "../store/service.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { type EffectiveLimits, isOverrideUnchanged, withOverride } from "./overrides.ts";

@@ -5,8 +5,8 @@
 
 import type { ByteString, Compare, KeyValue } from "../../../../shared/wire/kv.ts";
 import { comparison, prefixEnd } from "../../../kv/requests.ts";
-import type { KeyLimits } from "../store/options.ts";
-import { decodeOverride, type KeyOverride } from "../store/override-format.ts";
+import type { KeyLimits } from "../store/options/options.ts";
+import { decodeOverride, type KeyOverride } from "../store/options/override-format.ts";
 
 /** For a worker, a key is paused for as long as it has `pausedUntil`, which `override-view.ts` deletes on time. */
 export type EffectiveLimits = KeyLimits & KeyOverride;

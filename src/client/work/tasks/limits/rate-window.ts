@@ -10,8 +10,8 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { comparison, putOp } from "../../../kv/requests.ts";
 import { endWindowAfter } from "../../../kv/window-lease.ts";
 import { sendShared } from "../../storage/shared-commits.ts";
-import type { Change } from "../state/events.ts";
-import type { KeyLimits } from "../store/options.ts";
+import type { Change } from "../format/events.ts";
+import type { KeyLimits } from "../store/options/options.ts";
 
 export type Rate = NonNullable<KeyLimits["rate"]>;
 

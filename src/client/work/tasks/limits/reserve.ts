@@ -15,7 +15,7 @@ import { MAX_RANKED_TICKETS, type Tickets } from "../../queue/claims/tickets.ts"
 import { RESERVE_GRACE_MS } from "../../queue/fleet/delays.ts";
 import type { FleetView } from "../../queue/fleet/fleet-view.ts";
 import type { Sample } from "../../queue/fleet/sample.ts";
-import type { Signal } from "../state/keys.ts";
+import type { Signal } from "../format/task/keys.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import { isLimit, type Service } from "../store/service.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";

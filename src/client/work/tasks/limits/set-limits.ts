@@ -20,8 +20,8 @@ import { getPrefixOp, opsOf, readNamed, resultsOf } from "../../../kv/multi-read
 import { comparison, deleteOp, getOp, isAbsent, putOp } from "../../../kv/requests.ts";
 import { clusterContext } from "../../../session/cluster-context.ts";
 import { checkKeyLengths } from "../../storage/key-lengths.ts";
-import { encodeLimitKey, type TaskKeys } from "../state/keys.ts";
-import { decodeOverride, type KeyOverride, type OverrideField, overrideAt } from "../store/override-format.ts";
+import { encodeLimitKey, type TaskKeys } from "../format/task/keys.ts";
+import { decodeOverride, type KeyOverride, type OverrideField, overrideAt } from "../store/options/override-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Rate } from "./rate-window.ts";
 

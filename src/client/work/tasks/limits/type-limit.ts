@@ -3,7 +3,7 @@
  * its key and its producer. So the claims themselves are the concurrency slots, and each is counted in a rate window.
  */
 import type { ClaimLimit } from "../../queue/claims/limited-claims.ts";
-import type { TypeLimits } from "../store/options.ts";
+import type { TypeLimits } from "../store/options/options.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { typeUsageOf, typeUsageReads } from "../store/type-usage.ts";
 import { RateWindows } from "./rate-window.ts";

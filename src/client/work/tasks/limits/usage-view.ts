@@ -3,7 +3,7 @@
  * so a write that relies on it compares it with the store. Does no I/O.
  */
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
-import type { KeyLimits } from "../store/options.ts";
+import type { KeyLimits } from "../store/options/options.ts";
 import { countOf, isReservedIn } from "./rate-window.ts";
 
 /** The most slots that a check reads. Without a concurrency limit, it is also the most that a key can have. */

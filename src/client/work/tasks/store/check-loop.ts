@@ -11,7 +11,7 @@ import { isReportedByStore } from "../../../connection/remote/stall-reporter.ts"
 import { reasonOf } from "../../../context/error-message.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { clientClosed } from "../../../session/errors.ts";
-import { isPermanentError } from "../state/errors.ts";
+import { isPermanentError } from "../format/errors.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** Resolves with true if the check should run again. */

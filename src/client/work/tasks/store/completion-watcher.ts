@@ -21,10 +21,10 @@ import { hasCode, isRetryable, OperationContext } from "../../../context/operati
 import { readNamed } from "../../../kv/multi-read.ts";
 import { namePrefix } from "../../../kv/names.ts";
 import { getOp, prefixRange } from "../../../kv/requests.ts";
-import { taskUnknown } from "../state/errors.ts";
-import { decodeRecord } from "../state/format.ts";
-import { TaskKeys } from "../state/keys.ts";
-import type { FinishedRecord } from "../state/record.ts";
+import { taskUnknown } from "../format/errors.ts";
+import { decodeRecord } from "../format/task/format.ts";
+import { TaskKeys } from "../format/task/keys.ts";
+import type { FinishedRecord } from "../format/task/record.ts";
 import { DirectWaits } from "./direct-waits.ts";
 import { LocalRuns } from "./local-runs.ts";
 import { recordSighting } from "./outcome.ts";

@@ -2,7 +2,7 @@
 import type { Store } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { TtlLeases } from "../../../session/ttl-leases.ts";
-import type { Deadline } from "../state/events.ts";
+import type { Deadline } from "../format/events.ts";
 
 /** Maximum number of distinct timeouts that get shared leases. Applications typically use only a few. */
 const MAX_SHARED_TIMEOUTS = 64;

@@ -10,7 +10,7 @@
  *
  * All workers of the task's type monitor a blocked task. The releasing transaction compares g/j/<id>, so only one of them
  * succeeds. The graph therefore makes progress as long as any worker of the type is alive. They also copy each success
- * and cancellation (`../state/outcome-copy.ts`), so that a dependency may expire before its dependant ends.
+ * and cancellation (`../format/task/outcome-copy.ts`), so that a dependency may expire before its dependant ends.
  */
 
 import { ignoringFalsy, invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
@@ -21,9 +21,9 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { readNamed } from "../../../kv/multi-read.ts";
 import { identifier } from "../../../kv/names.ts";
 import { getOp } from "../../../kv/requests.ts";
-import { keysOf } from "../../workflows/history/child-outcome.ts";
-import { decodeRecord } from "../state/format.ts";
-import type { TaskKeys } from "../state/keys.ts";
+import { keysOf } from "../format/child-outcome.ts";
+import { decodeRecord } from "../format/task/format.ts";
+import type { TaskKeys } from "../format/task/keys.ts";
 import {
   copiesOf,
   copyKey,
@@ -31,9 +31,9 @@ import {
   decodeCopy,
   type OutcomeCopy,
   sourceRevision,
-} from "../state/outcome-copy.ts";
-import type { FinishedRecord, TaskRecord, TaskReference } from "../state/record.ts";
-import { libraryText, type StoredText } from "../state/stored-text.ts";
+} from "../format/task/outcome-copy.ts";
+import type { FinishedRecord, TaskRecord, TaskReference } from "../format/task/record.ts";
+import { libraryText, type StoredText } from "../format/task/stored-text.ts";
 import {
   parseResult,
   readResult,

@@ -11,9 +11,9 @@ import type { Store, Subscription } from "../../../connection/store.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { STAMP_LENGTH } from "../../../kv/ordered-ids.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
-import { decodeRecord, isOpenValue, isRecordOf } from "../state/format.ts";
-import type { TaskKeys } from "../state/keys.ts";
-import type { FinishedRecord } from "../state/record.ts";
+import { decodeRecord, isOpenValue, isRecordOf } from "../format/task/format.ts";
+import type { TaskKeys } from "../format/task/keys.ts";
+import type { FinishedRecord } from "../format/task/record.ts";
 import { recordSighting } from "./outcome.ts";
 
 /** A waiter reads its record this often, because a notification can be lost. */

@@ -9,7 +9,8 @@ import { readKeys } from "../../../kv/multi-read.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { decodeStored } from "../../queue/store/envelope.ts";
 import { readChunks } from "../../storage/chunks.ts";
-import { decodeBlocked, decodeHistory, isJob, withInputTypes } from "../state/format.ts";
+import { messageKeys } from "../format/stage.ts";
+import { decodeBlocked, decodeHistory, isJob, withInputTypes } from "../format/task/format.ts";
 import {
   type FinishedRecord,
   type History,
@@ -18,8 +19,7 @@ import {
   type TaskLocation,
   type TaskRecord,
   type TaskReference,
-} from "../state/record.ts";
-import { messageKeys } from "../state/stage.ts";
+} from "../format/task/record.ts";
 import { sightings } from "./outcome.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 

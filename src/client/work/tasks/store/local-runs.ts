@@ -2,7 +2,7 @@
 import type { Clock } from "../../../../environment.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
 import type { Claim } from "../../queue/store/claim.ts";
-import type { FinishedRecord } from "../state/record.ts";
+import type { FinishedRecord } from "../format/task/record.ts";
 
 /** After this time the waiters use the store, because a worker may lose a claim without noticing. */
 const MAX_LOCAL_MS = 250;

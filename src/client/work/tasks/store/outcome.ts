@@ -7,10 +7,10 @@ import { asTransfer } from "../../../context/admission.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { rangeRequest } from "../../../kv/requests.ts";
 import { type ReadRange, readChunks } from "../../storage/chunks.ts";
-import { taskUnknown } from "../state/errors.ts";
-import type { TaskKeys } from "../state/keys.ts";
-import { chunkRangeOf, notStoredOf } from "../state/large-value.ts";
-import { decodeValue, type FinishedRecord, type TaskRecord } from "../state/record.ts";
+import { taskUnknown } from "../format/errors.ts";
+import type { TaskKeys } from "../format/task/keys.ts";
+import { chunkRangeOf, notStoredOf } from "../format/task/large-value.ts";
+import { decodeValue, type FinishedRecord, type TaskRecord } from "../format/task/record.ts";
 
 /** A result in its stored form, or why it was not stored. */
 export type StoredResult = { readonly result: unknown } | NotStored;
@@ -87,7 +87,7 @@ export async function withResult<Fields extends object>(
 }
 
 /**
- * Returns the value for which `head` stands (`../state/large-value.ts`).
+ * Returns the value for which `head` stands (`../format/task/large-value.ts`).
  * @throws QuorateError `MALFORMED` if a chunk is missing
  */
 export async function joinValue(read: ReadRange, key: ByteString, head: ByteString): Promise<ByteString> {

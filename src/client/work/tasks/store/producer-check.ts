@@ -7,9 +7,15 @@
  */
 
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
-import type { AnyTaskOptions } from "./options.ts";
+import type { AnyTaskOptions } from "./options/options.ts";
+import {
+  decodeSettings,
+  differingOptions,
+  givenSettings,
+  type Settings,
+  settingText,
+} from "./options/type-settings.ts";
 import type { TaskTypeContext } from "./type-context.ts";
-import { decodeSettings, differingOptions, givenSettings, type Settings, settingText } from "./type-settings.ts";
 import type { ProducerCheckState } from "./type-state.ts";
 import { readWorkerSettings, warnDifference } from "./worker-settings.ts";
 

@@ -11,7 +11,7 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import type { SharedTable } from "../../../session/shared-state.ts";
 import { TtlLeases } from "../../../session/ttl-leases.ts";
 import type { StoredSettings } from "../../queue/store/stored-settings.ts";
-import type { TaskOptions } from "./options.ts";
+import type { TaskOptions } from "./options/options.ts";
 import {
   DEFAULT_KEEP_MS,
   decodeSettings,
@@ -19,7 +19,7 @@ import {
   keepMsOf,
   type Settings,
   stateKeepMsOf,
-} from "./type-settings.ts";
+} from "./options/type-settings.ts";
 
 const MARGIN_MS = 60_000;
 

@@ -1,8 +1,8 @@
 /** The interface of a worker's background services, which `../worker/services.ts` lists. */
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
-import type { Signal } from "../state/keys.ts";
+import type { Signal } from "../format/task/keys.ts";
 
-/** The parts of a type's control keys that can be read separately; see `../worker/control-watch.ts`. */
+/** The parts of a type's control keys that can be read separately; see `../worker/services/control-watch.ts`. */
 export type Section = "limits" | "dependencies" | "overrides" | "notices";
 
 export interface Service {

@@ -5,10 +5,10 @@ import { hasCode, type OperationContext } from "../../../context/operation-conte
 import { readKeys } from "../../../kv/multi-read.ts";
 import { getOp } from "../../../kv/requests.ts";
 import { batchesOf, commitEach } from "../../storage/bulk.ts";
-import type { Change, TaskEvent } from "../state/events.ts";
-import { decodeRecord } from "../state/format.ts";
-import { type StoredTask, storedKeys, storedTask, type Task } from "../state/stage.ts";
-import { requestOf, transition } from "../state/transitions.ts";
+import type { Change, TaskEvent } from "../format/events.ts";
+import { type StoredTask, storedKeys, storedTask, type Task } from "../format/stage.ts";
+import { decodeRecord } from "../format/task/format.ts";
+import { requestOf, transition } from "../format/transitions.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
 /** The most tasks that `changeTasks` accepts. Their records fit in one response. */

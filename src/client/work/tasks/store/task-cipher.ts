@@ -9,9 +9,9 @@ import { QuorateError } from "../../../../errors.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 import { type Codec, text } from "../../../kv/codec.ts";
 import { type Encryption, encryptionOf, forWriting, keyIdOf, keyMissing } from "../../../kv/encryption.ts";
-import type { PlainStep, Step } from "../../workflows/history/step-format.ts";
-import { decodeRefusal, encodeRefusal, type StoredText } from "../state/stored-text.ts";
-import type { StoredError, TaskError } from "../state/task-error.ts";
+import type { PlainStep, Step } from "../format/steps/step-format.ts";
+import { decodeRefusal, encodeRefusal, type StoredText } from "../format/task/stored-text.ts";
+import type { StoredError, TaskError } from "../format/task/task-error.ts";
 
 /** A ciphertext that is a whole text, or the end of one that reports another task's failure. */
 const IN_TEXT = /(?<=^|^(?:the task|its dependency) .* failed: )quorate\.enc:\d+:[\w.-]+:\S+$/s;

@@ -39,10 +39,10 @@ import {
 import { callDecode, callEncode } from "../../../kv/codec-calls.ts";
 import { encryptionOf, keyIdOf, notEncrypted } from "../../../kv/encryption.ts";
 import { MAX_PAYLOAD_BYTES } from "../../storage/chunks.ts";
-import { jobText, withInputTypes } from "../state/format.ts";
-import { notStoredHead } from "../state/large-value.ts";
-import { encodeJson, type Job, MAX_VALUE_BYTES } from "../state/record.ts";
-import type { AnyTaskOptions } from "./options.ts";
+import { jobText, withInputTypes } from "../format/task/format.ts";
+import { notStoredHead } from "../format/task/large-value.ts";
+import { encodeJson, type Job, MAX_VALUE_BYTES } from "../format/task/record.ts";
+import type { AnyTaskOptions } from "./options/options.ts";
 import { isMissingResult, missingResult, withoutReads } from "./placeholder.ts";
 import { TaskCipher } from "./task-cipher.ts";
 import {
@@ -209,7 +209,7 @@ export class TaskCodec {
     }
   }
 
-  /** Encodes a result or checkpoint, or why it cannot be stored (`../state/large-value.ts`). */
+  /** Encodes a result or checkpoint, or why it cannot be stored (`../format/task/large-value.ts`). */
   encodeOutput(value: unknown, name: string): ByteString {
     const encoded = this.#encodeOrWarn(value, name, MAX_PAYLOAD_BYTES);
     return typeof encoded === "string" ? encoded : notStoredHead(encoded);

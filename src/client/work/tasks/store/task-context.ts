@@ -1,6 +1,6 @@
-/** What every task handler receives. `../../workflows/run/workflow-context.ts` adds the durable steps. */
+/** What every task handler receives. `../run/workflow-context.ts` adds the durable steps. */
 import type { Encoded } from "../../../kv/codec.ts";
-import type { TaskInfo } from "../state/task-info.ts";
+import type { TaskInfo } from "../format/task/task-info.ts";
 import type { TaskOutcome } from "./dependencies.ts";
 
 /** Fenced writes of text or bytes, which succeed only while this worker holds the task. */

@@ -25,7 +25,7 @@ export interface ProducerCheckState {
   calls: number;
 }
 
-/** The step results that were found in the archives of finished tasks (`../listing/named-steps.ts`). */
+/** The step results that were found in the archives of finished tasks (`../admin/listing/named-steps.ts`). */
 export interface ArchivedResults {
   /** Oldest entry first. */
   readonly cache: Map<string, readonly unknown[]>;
@@ -51,11 +51,11 @@ export class TaskTypeState {
   uniqueLookups: UniqueLookups | undefined;
   /** The read of the encryption mark that concurrent `schedules.put` calls share. */
   markRead: Promise<void> | undefined;
-  /** The attempt that was last found without its worker, and when that was first seen (`../listing/oldest-ready.ts`). */
+  /** The attempt that was last found without its worker, and when that was first seen (`../admin/listing/oldest-ready.ts`). */
   lastCrash: { readonly revision: number; readonly seenAt: number } | undefined;
   /** The tasks whose handler called a missing step after its run had ended, and how much later, in ms. */
   readonly lateReplays: Map<string, number> = new Map();
-  /** Until when replays are hurried (`../../workflows/run/divergence/paced-replay.ts`). */
+  /** Until when replays are hurried (`../run/divergence/paced-replay.ts`). */
   hurriedUntil: number = Number.NEGATIVE_INFINITY;
   /** Delivers the messages of `tx.send`. The type's workers share the function, or they would be reported as duplicates. */
   sendingHandler: unknown;

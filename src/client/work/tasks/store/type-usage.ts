@@ -4,9 +4,9 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp } from "../../../kv/multi-read.ts";
 import { getOp, rangeAt } from "../../../kv/requests.ts";
 import type { Layout } from "../../queue/store/layout.ts";
-import type { TypeLimits } from "./options.ts";
+import type { TypeLimits } from "./options/options.ts";
+import { decodeSettings } from "./options/type-settings.ts";
 import type { TaskTypeContext } from "./type-context.ts";
-import { decodeSettings } from "./type-settings.ts";
 
 interface TypeUsage {
   readonly free: number;

@@ -7,8 +7,8 @@ import type { OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { patiently } from "../../../session/preliminary-request.ts";
 import { SharedReads } from "../../storage/shared-reads.ts";
-import type { KeySpace } from "../state/stage.ts";
-import { decodeMarker, holderKeys } from "../state/unique-marker.ts";
+import type { KeySpace } from "../format/stage.ts";
+import { decodeMarker, holderKeys } from "../format/unique-marker.ts";
 
 /** Each takes up to five reads, and etcd allows 128 operations in a transaction. */
 const LOOKUPS_PER_READ = 25;

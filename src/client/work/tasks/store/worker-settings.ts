@@ -5,8 +5,8 @@ import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../../connection/store.ts";
 import { getPrefixOp } from "../../../kv/multi-read.ts";
 import { decodeRegistration, type WorkerInfo } from "../../handlers/worker-registry.ts";
+import { decodeSettings, type Settings } from "./options/type-settings.ts";
 import type { TaskTypeContext } from "./type-context.ts";
-import { decodeSettings, type Settings } from "./type-settings.ts";
 
 export interface WorkerSettings extends Pick<WorkerInfo, "session" | "host" | "pid"> {
   /** Absent if the registration is unreadable. */

@@ -4,10 +4,10 @@ import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { asContext } from "../../../../shared/arguments/context.ts";
 import { SnoozeError } from "../../../context/snooze.ts";
 import type { BatchResults } from "../../handlers/batches/results.ts";
-import { TASK_INFO, type TaskInfo } from "../state/task-info.ts";
+import { TASK_INFO, type TaskInfo } from "../format/task/task-info.ts";
 import type { TaskContext, TaskGuard } from "../store/task-context.ts";
-import type { Attempt, OutcomeSink } from "./attempt.ts";
-import { attemptOf, setAttempt } from "./handler-context.ts";
+import type { Attempt, OutcomeSink } from "./attempt/attempt.ts";
+import { attemptOf, setAttempt } from "./attempt/handler-context.ts";
 
 /**
  * A task that `workBatch` passes to its handler. It has no durable steps. The first call of `complete`, `fail` or `snooze`

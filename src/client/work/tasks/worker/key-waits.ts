@@ -8,14 +8,14 @@
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { batchesOf } from "../../storage/bulk.ts";
+import type { Change } from "../format/events.ts";
+import type { StoredTask } from "../format/stage.ts";
+import { encodeLimitKey } from "../format/task/keys.ts";
 import { countOf } from "../limits/rate-window.ts";
-import type { Change } from "../state/events.ts";
-import { encodeLimitKey } from "../state/keys.ts";
-import type { StoredTask } from "../state/stage.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import { changeOf, changeTasks } from "../store/stored-task.ts";
-import type { ClaimedTask } from "./claimed-task.ts";
-import type { TaskWorkerParts } from "./worker-parts.ts";
+import type { ClaimedTask } from "./attempt/claimed-task.ts";
+import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 
 const MIN_DELAY_MS = 1_000;
 const MAX_DELAY_MS = 30_000;

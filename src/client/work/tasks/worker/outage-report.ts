@@ -1,7 +1,7 @@
 /** Describes a worker's outage for the worker registry, and keeps its gauge. */
 import type { StoredOutage } from "../../handlers/worker-registry.ts";
-import type { TaskPostponement } from "../state/record.ts";
-import type { TaskWorkerParts } from "./worker-parts.ts";
+import type { TaskPostponement } from "../format/task/record.ts";
+import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 
 const MAX_MESSAGE_LENGTH = 1_024;
 

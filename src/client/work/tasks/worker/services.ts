@@ -2,25 +2,26 @@
  * Lists a worker's background services, and runs their two watches: of the type's control keys, and of its workers.
  * Every worker runs every service, which asks the `FleetView` how long to leave a duty to the others.
  */
+
+import { taskFailed } from "../format/errors.ts";
+import { startLabelSweeping } from "../legacy/label-sweeper.ts";
 import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import { PausedKeys } from "../limits/paused-keys.ts";
 import { Reserve } from "../limits/reserve.ts";
-import { taskFailed } from "../state/errors.ts";
-import { admitsAtOnce } from "../store/options.ts";
+import { admitsAtOnce } from "../store/options/options.ts";
 import type { Service } from "../store/service.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
-import { ControlWatch } from "./control-watch.ts";
-import { startSweeping } from "./copy-sweeper.ts";
-import { DependencyResolver } from "./dependency-resolver.ts";
-import { startLabelSweeping } from "./label-sweeper.ts";
-import { PeerCheck } from "./peer-check.ts";
-import type { Resumer } from "./resumer.ts";
-import { sendingWorker } from "./sending-worker.ts";
+import { ControlWatch } from "./services/control-watch.ts";
+import { startSweeping } from "./services/copy-sweeper.ts";
+import { DependencyResolver } from "./services/dependency-resolver.ts";
+import { PeerCheck } from "./services/peer-check.ts";
+import type { Resumer } from "./services/resumer.ts";
+import { sendingWorker } from "./services/sending-worker.ts";
+import { startTrimming } from "./services/trimmer.ts";
+import type { WorkerEvents } from "./shared/worker-events.ts";
+import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import type { TaskRunner } from "./task-runner.ts";
-import { startTrimming } from "./trimmer.ts";
-import type { WorkerEvents } from "./worker-events.ts";
-import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** What the services need of their worker. */
 export interface ServiceHost {

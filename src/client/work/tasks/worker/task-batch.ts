@@ -20,11 +20,11 @@ import {
 import { yieldIfHeld } from "../../handlers/event-loop-share.ts";
 import { NonRetryableError } from "../../handlers/non-retryable.ts";
 import type { Settlements } from "../../handlers/settlements.ts";
-import { taskTimeout } from "../state/errors.ts";
-import type { Attempt, Handler, OutcomeSink } from "./attempt.ts";
+import { taskTimeout } from "../format/errors.ts";
+import type { Attempt, Handler, OutcomeSink } from "./attempt/attempt.ts";
+import type { ClaimedTask } from "./attempt/claimed-task.ts";
+import { attemptOf } from "./attempt/handler-context.ts";
 import { type BatchContext, BatchItem, type TaskBatchHandler } from "./batch-task.ts";
-import type { ClaimedTask } from "./claimed-task.ts";
-import { attemptOf } from "./handler-context.ts";
 import type { TaskRunner } from "./task-runner.ts";
 
 export interface TaskBatchParts {

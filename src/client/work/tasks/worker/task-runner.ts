@@ -15,25 +15,25 @@ import { yieldIfHeld } from "../../handlers/event-loop-share.ts";
 import type { AdaptivePrefetch } from "../../queue/delivery/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { MAX_PAYLOAD_BYTES } from "../../storage/chunks.ts";
-import { isCached } from "../../workflows/run/state.ts";
+import { deadlinePassed, taskFailed, taskTimeout } from "../format/errors.ts";
+import { cancels, encodeJob } from "../format/task/format.ts";
+import { checkSize, type Job } from "../format/task/record.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
-import { deadlinePassed, taskFailed, taskTimeout } from "../state/errors.ts";
-import { cancels, encodeJob } from "../state/format.ts";
-import { checkSize, type Job } from "../state/record.ts";
+import { isCached } from "../run/state.ts";
 import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
 import { isCipherError } from "../store/task-cipher.ts";
-import { Attempt, type AttemptParts, Continuation, type Handler } from "./attempt.ts";
-import type { ClaimedTask } from "./claimed-task.ts";
-import { decryptionErrorOf } from "./decryption-check.ts";
+import { Attempt, type AttemptParts, Continuation, type Handler } from "./attempt/attempt.ts";
+import type { ClaimedTask } from "./attempt/claimed-task.ts";
+import { decryptionErrorOf } from "./attempt/decryption-check.ts";
+import { type Outcome, settlementOf } from "./attempt/settlement.ts";
 import { KeyWaits } from "./key-waits.ts";
-import type { Resumer } from "./resumer.ts";
-import { RunCache } from "./run-cache.ts";
-import { type Outcome, settlementOf } from "./settlement.ts";
-import { IdleHandlers } from "./stalls.ts";
-import { StartTimes } from "./start-times.ts";
+import type { Resumer } from "./services/resumer.ts";
+import { RunCache } from "./shared/run-cache.ts";
+import { IdleHandlers } from "./shared/stalls.ts";
+import { StartTimes } from "./shared/start-times.ts";
+import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import type { TaskSettler } from "./task-settler.ts";
 import type { UnavailableRuns } from "./unavailable-runs.ts";
-import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /**
  * With a rate limit, the most starts that wait at once for start writes that are sent one at a time. A longer wait

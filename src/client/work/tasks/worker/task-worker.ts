@@ -22,21 +22,21 @@ import { type SharedLimit, sharedLimitOption } from "../../handlers/shared-limit
 import { monitorDrain } from "../../handlers/wait-causes.ts";
 import { AdaptivePrefetch } from "../../queue/delivery/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
+import type { Job } from "../format/task/record.ts";
 import { StartLimiter } from "../limits/start-limiter.ts";
-import type { Job } from "../state/record.ts";
-import { ActivityRecorder } from "./activity-recorder.ts";
-import type { Handler } from "./attempt.ts";
-import { ClaimedTask } from "./claimed-task.ts";
+import type { Handler } from "./attempt/attempt.ts";
+import { ClaimedTask } from "./attempt/claimed-task.ts";
 import { HandlerLoops } from "./handler-loops.ts";
-import { Resumer } from "./resumer.ts";
-import { RunSlots } from "./run-slots.ts";
+import { Resumer } from "./services/resumer.ts";
 import { runServices } from "./services.ts";
+import { ActivityRecorder } from "./shared/activity-recorder.ts";
+import { RunSlots } from "./shared/run-slots.ts";
+import { type TaskWorkerEvents, WorkerEvents } from "./shared/worker-events.ts";
+import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import { TaskBatch, type TaskBatchParts } from "./task-batch.ts";
 import { TaskRunner } from "./task-runner.ts";
 import { TaskSettler } from "./task-settler.ts";
 import { UnavailableRuns } from "./unavailable-runs.ts";
-import { type TaskWorkerEvents, WorkerEvents } from "./worker-events.ts";
-import type { TaskWorkerParts } from "./worker-parts.ts";
 
 /** Options of a task worker. */
 export interface TaskWorkerOptions {

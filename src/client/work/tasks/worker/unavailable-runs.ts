@@ -1,15 +1,15 @@
 /** Reports the outcomes of a worker's runs to its `Outage`, and gives back the tasks that it cannot run now. */
 import { type Refusal, refusalIn, SINGLE_ENDPOINT } from "../../../context/unavailable.ts";
 import { Outage, type Run } from "../../handlers/outages/outage.ts";
+import type { Suspension } from "../format/task/record.ts";
 import { RateRefunds } from "../limits/rate-refunds.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
-import type { Suspension } from "../state/record.ts";
-import type { Attempt } from "./attempt.ts";
-import type { ClaimedTask, Refused } from "./claimed-task.ts";
-import { needsOtherCodec, refusalToRead } from "./decryption-check.ts";
+import type { Attempt } from "./attempt/attempt.ts";
+import type { ClaimedTask, Refused } from "./attempt/claimed-task.ts";
+import { needsOtherCodec, refusalToRead } from "./attempt/decryption-check.ts";
+import type { Settlement } from "./attempt/settlement.ts";
 import { OutageReport } from "./outage-report.ts";
-import type { Settlement } from "./settlement.ts";
-import type { TaskWorkerParts } from "./worker-parts.ts";
+import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 
 export class UnavailableRuns {
   readonly outage: Outage;

@@ -1,5 +1,5 @@
 /**
- * The view of tasks. It repeats in SQL what `work/tasks/listing/status.ts` derives from the keys.
+ * The view of tasks. It repeats in SQL what `work/tasks/admin/listing/status.ts` derives from the keys.
  *
  * It finds a task's other keys in scalar subqueries, because a join could be quadratic with old statistics. Each column
  * has its own, so a query pays only for the columns that it uses, and after any `ORDER BY ... LIMIT`.

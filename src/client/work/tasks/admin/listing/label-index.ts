@@ -1,0 +1,35 @@
+/** Chooses the range of the labels' index that a search reads; see `../../format/task/labels.ts`. */
+import type { ByteString } from "../../../../../shared/wire/kv.ts";
+import { readNamed } from "../../../../kv/multi-read.ts";
+import { getOp } from "../../../../kv/requests.ts";
+import type { NextRead } from "../../../../kv/value-scan.ts";
+import type { TaskTypeContext } from "../../store/type-context.ts";
+import type { Search } from "./filter.ts";
+import { indexSource, type Source } from "./sources.ts";
+
+const FIRST_COUNT = 32;
+const GROWTH = 16;
+
+/**
+ * Returns the entries of the search's rarest label, or undefined if it has no labels. The limit of the counts grows, so
+ * that they cost little more than reading those entries.
+ * @param lastKey where an earlier page has ended, whose label is then kept
+ */
+export async function labelSource(
+  { store, keys }: TaskTypeContext,
+  { labels, prefix }: Search,
+  nextRead: NextRead,
+  lastKey: ByteString = "",
+): Promise<Source | undefined> {
+  const sources = Object.entries(labels ?? {}).map(([name, value]) =>
+    indexSource(keys.labelled(name, value), encodeURIComponent(prefix)),
+  );
+  const earlier = sources.find((source) => lastKey.startsWith(source.prefix));
+  if (earlier !== undefined || sources.length < 2) return earlier ?? sources[0];
+  for (let maxCount = FIRST_COUNT; ; maxCount *= GROWTH) {
+    const reads = sources.map(({ range: { key, rangeEnd } }) => getOp(key, { rangeEnd, countOnly: true, maxCount }));
+    const counts = (await readNamed(store, { counts: reads }, nextRead())).counts.map(({ count }) => count);
+    const fewest = Math.min(...counts);
+    if (fewest < maxCount) return sources[counts.indexOf(fewest)];
+  }
+}

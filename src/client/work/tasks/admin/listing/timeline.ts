@@ -1,0 +1,104 @@
+/** Reads the steps and the unreceived messages of a task for its status. */
+import type { OperationContext } from "../../../../context/operation-context.ts";
+import { rewindsIn, type TaskRewind } from "../../format/steps/rewind-format.ts";
+import { MAX_SHOWN_BYTES } from "../../format/steps/step-archive.ts";
+import {
+  chunkedBytesOf,
+  type PendingMessage,
+  pendingIn,
+  type Step,
+  type StepData,
+  sizeOf,
+  stepsIn,
+  valueOf,
+} from "../../format/steps/step-format.ts";
+import type { History, StepKind, TaskRecord, TaskReference } from "../../format/task/record.ts";
+import type { TaskError } from "../../format/task/task-error.ts";
+import { readArchive, readerFor, readSteps } from "../../store/steps/read-steps.ts";
+import { readLateMessages } from "../../store/steps/unreceived.ts";
+import type { TaskTypeContext } from "../../store/type-context.ts";
+
+/** A step in the timeline of a task. Times are Unix milliseconds by the worker's clock. */
+export interface TaskStep<Result = unknown> {
+  readonly kind: StepKind;
+  readonly name: string;
+  /** Counts the steps of this kind with this name, from 1. */
+  readonly occurrence: number;
+  /** An `abandoned` step was still waiting when its task finished. */
+  readonly state: "waiting" | "done" | "failed" | "timedOut" | "abandoned";
+  readonly startedAt: number;
+  readonly finishedAt?: number;
+  /** When a sleep or the backoff of a step ends, or a receive times out. */
+  readonly dueAt?: number;
+  readonly child?: TaskReference;
+  /** The result of a step or call, or the received message. A status omits it above 4 KiB of JSON. */
+  readonly result?: Result;
+  /** The stored size of a result that the status has omitted. `TaskHandle.step` reads the result itself. */
+  readonly omittedResultBytes?: number;
+  readonly error?: TaskError;
+}
+
+export type { PendingMessage, TaskRewind };
+
+/** Each field is absent if it would be empty. */
+export interface TaskTimeline {
+  /**
+   * The stored steps, in the order in which they started. A `step` appears once it has finished, or waits for a
+   * retry. Results over 4 KiB are omitted. The steps are kept for `keepMs`.
+   */
+  readonly steps?: readonly TaskStep[];
+  /** The messages that the task has not received, oldest first. */
+  readonly pendingMessages?: readonly PendingMessage[];
+  /** The task's rewinds, oldest first. */
+  readonly rewinds?: readonly TaskRewind[];
+  /** The task that has called this one. */
+  readonly parent?: TaskReference;
+}
+
+export async function readTimeline(
+  typeContext: TaskTypeContext,
+  id: string,
+  record: TaskRecord,
+  history: History,
+  ctx: OperationContext,
+): Promise<TaskTimeline> {
+  const isOpen = record.state === "open";
+  const data: StepData = isOpen
+    ? (await readSteps(readerFor(typeContext, ctx), typeContext.keys.steps(id))).data
+    : ((await readArchive(typeContext, id, history, ctx)) ?? new Map());
+  const shown = stepsIn(data, { skipsDamaged: true }).filter(isInTimeline);
+  const steps = await Promise.all(shown.map((step) => describe(typeContext, step, isOpen)));
+  const late = isOpen || record.state === "failed" ? [] : await readLateMessages(typeContext, id, ctx);
+  const pendingMessages = [...new Map([...pendingIn(data), ...late].map((message) => [message.id, message])).values()];
+  const parent = isOpen ? record.parent : history.parent;
+  const rewinds = rewindsIn(data);
+  return {
+    ...(steps.length > 0 && { steps }),
+    ...(pendingMessages.length > 0 && { pendingMessages }),
+    ...(rewinds.length > 0 && { rewinds }),
+    ...(parent && { parent }),
+  };
+}
+
+/** A step appears with its first outcome, so not while it only waits for a worker that can run it. */
+export function isInTimeline({ state, failures }: Step): boolean {
+  return state !== "reset" && (state !== "waiting" || failures !== 0);
+}
+
+/** Returns a step without its result. */
+export function summaryOf({ codec }: TaskTypeContext, step: Step, isOpen: boolean): TaskStep {
+  const { kind, name, occurrence, startedAt, finishedAt, dueAt, child } = step;
+  const error = step.error && codec.cipher.showError(step.error);
+  const state = step.state === "waiting" && !isOpen ? "abandoned" : (step.state as TaskStep["state"]);
+  const optional = Object.entries({ finishedAt, dueAt, child, error }).filter(([, each]) => each !== undefined);
+  return { kind, name, occurrence, state, startedAt, ...Object.fromEntries(optional) };
+}
+
+async function describe(typeContext: TaskTypeContext, step: Step, isOpen: boolean): Promise<TaskStep> {
+  const summary = summaryOf(typeContext, step, isOpen);
+  const bytes = step.omittedBytes ?? sizeOf(step.value);
+  if (step.state !== "done" || bytes === 0) return summary;
+  if (bytes > MAX_SHOWN_BYTES || chunkedBytesOf(step.value) > 0) return { ...summary, omittedResultBytes: bytes };
+  const result = await typeContext.codec.inspect(valueOf(step), step.child?.type);
+  return result === undefined ? summary : { ...summary, result };
+}

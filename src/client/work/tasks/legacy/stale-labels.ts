@@ -1,0 +1,51 @@
+/** Deletes the entries that release 0.10 has left in the index of labels, when it finished or removed their tasks. */
+import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
+import { textOfPart } from "../../../kv/names.ts";
+import { comparison, deleteOp, prefixRange } from "../../../kv/requests.ts";
+import { scanValues } from "../../../kv/value-scan.ts";
+import { batchesOf, type ConditionalWrite, commitAll } from "../../storage/bulk.ts";
+import { knownHistory } from "../format/task/format.ts";
+import { withLabels } from "../store/history.ts";
+import { readTasks, TASKS_PER_CHANGE } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+/** Tests every entry under `prefix` against its task. */
+export async function deleteStaleLabels(
+  typeContext: TaskTypeContext,
+  prefix: ByteString,
+  ctx: OperationContext,
+): Promise<void> {
+  const { store } = typeContext;
+  for await (const { kvs } of scanValues(store, prefixRange(prefix), { keysOnly: true }, () => ctx.callOptions())) {
+    for (const entries of batchesOf(kvs, TASKS_PER_CHANGE)) {
+      await commitAll(store, await deletionsAmong(typeContext, entries, ctx), ctx);
+    }
+  }
+}
+
+/** Each deletion requires that neither the entry nor the task has been written since it was read. */
+async function deletionsAmong(
+  typeContext: TaskTypeContext,
+  entries: readonly KeyValue[],
+  ctx: OperationContext,
+): Promise<ConditionalWrite[]> {
+  const { keys } = typeContext;
+  const idOf = ({ key }: KeyValue): string => textOfPart(key.slice(key.lastIndexOf("/") + 1));
+  const [current, revisions] = [new Set<ByteString>(), new Map<string, number>()];
+  const tasks = await readTasks(typeContext, [...new Set(entries.map(idOf))], false, ctx);
+  for (const { id, record, recordKv, history } of tasks) {
+    const { labels = {} } = knownHistory(await withLabels(typeContext, id, record, ctx), history);
+    for (const [name, value] of Object.entries(labels)) current.add(keys.labelEntry(name, value, id));
+    revisions.set(id, recordKv.modRevision);
+  }
+  return entries
+    .filter(({ key }) => !current.has(key))
+    .map((entry) => {
+      const compare = [
+        comparison(entry.key, { modRevision: entry.modRevision }),
+        comparison(keys.record(idOf(entry)), { modRevision: revisions.get(idOf(entry)) ?? 0 }),
+      ];
+      return { request: { compare, success: [deleteOp(entry.key)], failure: [] }, wakeKeys: [] };
+    });
+}

@@ -1,0 +1,19 @@
+/** Copies the error of a child for its parent. */
+
+import type { Finishing } from "../../format/events.ts";
+import { toTaskError } from "../../format/task/task-error.ts";
+import { failureOf } from "../../run/errors/error-copy.ts";
+import type { TaskWorkerParts } from "../shared/worker-parts.ts";
+
+export function childFailureOf(
+  { typeContext }: TaskWorkerParts,
+  parentType: string,
+  error: unknown,
+): Finishing["failure"] {
+  // The parent may first read the error in another build, and its type may be the only one that lists the class.
+  const catalogs = [typeContext.namedErrorsOf(parentType) ?? [], typeContext.errors].flat();
+  // Never `large`, because a parent reads the outcomes of all its children at once.
+  const { thrown } = failureOf(error, "full", catalogs);
+  const cause = typeContext.codec.cipher.storeError(toTaskError(error), thrown);
+  return { cause, thrownCause: cause.isEncrypted ? undefined : thrown };
+}

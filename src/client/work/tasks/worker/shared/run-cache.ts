@@ -1,0 +1,145 @@
+/**
+ * Keeps the handlers of suspended tasks in memory, so that a loop of waits need not replay its steps after each one.
+ *
+ *     running ─suspend─▶ cached ─this worker claims the task, and `../attempt/cached-claim.ts` finds it unchanged─▶ running
+ *                          └─evict─▶ ended, as after any suspension
+ *
+ * The task is suspended in the store as always, so a cached run holds nothing there, and may be evicted at any time.
+ */
+import type { Scheduled } from "../../../../../environment.ts";
+import type { Store } from "../../../../connection/store.ts";
+import type { ScopeUser } from "../../../../context/guesses/async-scope.ts";
+import { needsMailbox, type Suspension } from "../../format/task/record.ts";
+
+export interface RunCacheLimits {
+  /** A shorter replay is cheap, and refreshes what the handler computes outside steps. */
+  readonly minSteps: number;
+  /** For how long after its last replay a run may continue without one. */
+  readonly maxAgeMs: number;
+  /** For all runs of a worker. */
+  readonly maxBytes: number;
+}
+
+export const DEFAULT_LIMITS: RunCacheLimits = { minSteps: 32, maxAgeMs: 60_000, maxBytes: 64 << 20 };
+export const NO_CACHE: RunCacheLimits = { ...DEFAULT_LIMITS, maxBytes: 0 };
+
+/**
+ * A worker keeps as many runs as its concurrency, because the variables of a handler cannot be measured, and its heap must
+ * hold that many anyway. It keeps at least this many, so that a few loops on a worker of concurrency 1 need no replays.
+ */
+const MIN_RUNS = 16;
+
+/** Estimates of the heap that a run retains besides its stored values. */
+const RUN_BYTES = 32 << 10;
+const STEP_BYTES = 1 << 10;
+
+const limitsByStore = new WeakMap<Store, RunCacheLimits>();
+
+/** Sets the limits of a client's later workers. It is for the test kit and the simulator. */
+export function limitRunCache(store: Store, limits: RunCacheLimits): void {
+  limitsByStore.set(store, limits);
+}
+
+export interface CacheableRun {
+  readonly id: string;
+  /** When its handler was called, on the monotonic clock. */
+  readonly replayedAt: number;
+  readonly storedSteps: number;
+  readonly storedBytes: number;
+  /** Ends a run that the cache has removed. */
+  onEvicted(): void;
+}
+
+interface Entry<Run> {
+  readonly run: Run;
+  readonly bytes: number;
+  readonly timer: Scheduled;
+  /** Whether its suspension is stored, and its claim has ended. */
+  isReleased: boolean;
+}
+
+export class RunCache<Run extends CacheableRun> {
+  readonly #store: Store;
+  readonly #asyncScope: Pick<ScopeUser, "retain" | "release">;
+  readonly #pool: { readonly concurrency: number };
+  readonly #limits: RunCacheLimits;
+  /** By task ID, in the order of their suspensions. */
+  readonly #entries = new Map<string, Entry<Run>>();
+  #bytes = 0;
+  #isClosed = false;
+
+  constructor(store: Store, asyncScope: Pick<ScopeUser, "retain" | "release">, pool: { readonly concurrency: number }) {
+    this.#store = store;
+    this.#pool = pool;
+    this.#asyncScope = asyncScope;
+    this.#limits = limitsByStore.get(store) ?? DEFAULT_LIMITS;
+  }
+
+  /** Called when a run is being suspended. Returns whether it is cached. */
+  add(run: Run, { dueMs, waits }: Suspension): boolean {
+    const { clock } = this.#store;
+    const { minSteps, maxBytes } = this.#limits;
+    const leftMs = this.#leftMs(run);
+    if (this.#isClosed || run.storedSteps < minSteps || leftMs <= 0) return false;
+    if (!waits.some(needsMailbox) && dueMs - clock.wallClock() >= leftMs) return false;
+    // The run has each value as it is stored and as it is parsed, and its handler may keep the decoded one.
+    const bytes = RUN_BYTES + STEP_BYTES * run.storedSteps + 3 * run.storedBytes;
+    if (bytes > maxBytes) return false;
+    this.evict(run.id);
+    const maxRuns = Math.max(MIN_RUNS, this.#pool.concurrency);
+    for (const id of this.#entries.keys()) {
+      if (this.#entries.size < maxRuns && this.#bytes + bytes <= maxBytes) break;
+      this.evict(id);
+    }
+    const timer = clock.after(leftMs, () => this.evict(run.id));
+    this.#entries.set(run.id, { run, bytes, timer, isReleased: false });
+    this.#bytes += bytes;
+    this.#asyncScope.retain();
+    return true;
+  }
+
+  /** Reports that the worker has done with the claim under which the run was suspended. */
+  onReleased(run: Run): void {
+    const entry = this.#entries.get(run.id);
+    if (entry?.run === run) entry.isReleased = true;
+  }
+
+  /** Removes and returns the run of a task that the worker has claimed. The caller must continue or end it. */
+  take(id: string): Run | undefined {
+    const entry = this.#entries.get(id);
+    if (entry === undefined) return undefined;
+    // A timer can be late.
+    const isUsable = entry.isReleased && this.#leftMs(entry.run) > 0;
+    this.delete(entry.run);
+    if (isUsable) return entry.run;
+    entry.run.onEvicted();
+    return undefined;
+  }
+
+  /** Removes a run without ending it. */
+  delete(run: Run): void {
+    const entry = this.#entries.get(run.id);
+    if (entry?.run !== run) return;
+    entry.timer.cancel();
+    this.#entries.delete(run.id);
+    this.#bytes -= entry.bytes;
+    this.#asyncScope.release();
+  }
+
+  evict(id: string): void {
+    const run = this.#entries.get(id)?.run;
+    if (run === undefined) return;
+    this.delete(run);
+    run.onEvicted();
+  }
+
+  /** Evicts all runs, and takes no more. */
+  close(): void {
+    this.#isClosed = true;
+    for (const id of this.#entries.keys()) this.evict(id);
+  }
+
+  #leftMs({ replayedAt }: Run): number {
+    return replayedAt + this.#limits.maxAgeMs - this.#store.clock.now();
+  }
+}
