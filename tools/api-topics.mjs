@@ -13,7 +13,14 @@ const TOPICS = {
     "client/context/unavailable",
     "client/api/worker-module",
   ],
-  "Durable steps": ["client/work/workflows"],
+  "Durable steps": [
+    "format/steps",
+    "store/options/error-",
+    "store/options/step-",
+    "admin/messages",
+    "admin/repair",
+    "run",
+  ].map((name) => `client/work/tasks/${name}`),
   Schedules: ["client/work/schedules"],
   Queues: ["queue", "relay", "api/interfaces", "handlers/message-", "storage/message-"].map(
     (name) => `client/work/${name}`,

@@ -2,19 +2,21 @@
 // run from tools/, where TypeScript 6 is installed. Without that parser, dependency-cruiser reads nothing or misses
 // type imports, and still reports success.
 import { globSync } from "node:fs";
-import { join } from "node:path";
+import { join, posix } from "node:path";
 import { cruise } from "dependency-cruiser";
 import {
   ENTRY_POINTS,
+  isTestCode,
   MODULES,
   moduleOf,
   QUEUE_FOLDERS,
-  TASK_FOLDERS,
+  TASK_LAYERS,
   TEST_PACKAGES,
   THROUGH_PORTS,
 } from "./layers.mjs";
 
 const TEST_CODE = "(\\.test\\.ts$|/testing/)";
+const TASKS = "src/client/work/tasks";
 const NEST = "node_modules/@nestjs/";
 const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
 
@@ -49,7 +51,10 @@ export async function checkImports(root) {
   for (const file of files) {
     if (!seen.has(file)) problems.push(`${file}: dependency-cruiser did not read it, so its imports were not checked`);
     const [, , inside] = file.split("/");
-    if (inside !== undefined && moduleOf(file) === undefined) {
+    const hasNoLayer = file.startsWith(`${TASKS}/`)
+      ? !["", ...TASK_LAYERS.flat()].includes(posix.relative(TASKS, posix.dirname(file))) && !isTestCode(file)
+      : inside !== undefined && moduleOf(file) === undefined;
+    if (hasNoLayer) {
       problems.push(`${file}: its folder has no layer; add it to tools/layers.mjs`);
     }
   }
@@ -75,23 +80,21 @@ const RULE_DESCRIPTIONS = {
   unresolved: "the import cannot be resolved",
   "to-test": "shipped code must not import test code",
   "client-to-server": "of the shipped client code, only client/api may import the server",
-  "task-folders":
-    "a folder of tasks/ or workflows/ may import only from earlier ones; see TASK_FOLDERS in tools/layers.mjs",
+  "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_LAYERS in tools/layers.mjs",
   "queue-folders": "a folder of queue/ may import only from earlier ones; see QUEUE_FOLDERS in tools/layers.mjs",
   "queue-to-tasks": "queues, topics and their shared files must not import tasks or schedules",
 };
 
 function rules() {
   const forbidden = (name, from, to) => ({ name, severity: "error", from, to });
-  const inOrder = (name, parent, rows, among) =>
-    rows.map((row, at) => {
-      const allowed = rows.slice(0, at + 1).flat();
-      return forbidden(
+  const inOrder = (name, parent, folders) =>
+    folders.map((folder, at) =>
+      forbidden(
         name,
-        { path: `${parent}/(${row.join("|")})/`, pathNot: TEST_CODE },
-        { path: among, pathNot: `${parent}/(${allowed.join("|")})/` },
-      );
-    });
+        { path: `^${parent}/${folder}/[^/]+$`, pathNot: TEST_CODE },
+        { path: `^${parent}/`, pathNot: `^${parent}/(${folders.slice(0, at + 1).join("|")})/[^/]+$` },
+      ),
+    );
   const names = Object.keys(MODULES);
   const pure = names.filter((name) => MODULES[name].pure);
   const layerZero = `^src/(?!(?:${ENTRY_POINTS.join("|").replaceAll(".", "\\.")})$)[^/]+\\.ts$`;
@@ -118,11 +121,11 @@ function rules() {
     forbidden("client-to-server", { path: "^src/client/(?!api/)", pathNot: TEST_CODE }, { path: "^src/server/" }),
     forbidden(
       "queue-to-tasks",
-      { path: "^src/client/work/(?!tasks/|workflows/|schedules/)" },
-      { path: "^src/client/work/(tasks|workflows|schedules)/" },
+      { path: "^src/client/work/(?!tasks/|schedules/)" },
+      { path: "^src/client/work/(tasks|schedules)/" },
     ),
-    ...inOrder("task-folders", "^src/client/work", TASK_FOLDERS, "^src/client/work/(tasks|workflows)/"),
-    ...inOrder("queue-folders", "^src/client/work/queue", QUEUE_FOLDERS, "^src/client/work/queue/"),
+    ...inOrder("task-folders", TASKS, TASK_LAYERS.flat()),
+    ...inOrder("queue-folders", "src/client/work/queue", QUEUE_FOLDERS),
     forbidden("layer 0", { path: layerZero }, { path: "^src/", pathNot: layerZero }),
     forbidden("pure-node", { path: pureFiles, pathNot: TEST_CODE }, { dependencyTypes: ["core"] }),
     forbidden(

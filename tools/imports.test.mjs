@@ -38,6 +38,7 @@ const CLEAN = {
   "src/client/work/tasks/tasks.ts": "export {};",
   "src/client/work/queue/queue.ts": "export {};",
   "src/client/work/tasks/run/scheduler.ts": "export {};",
+  "src/client/work/tasks/run/steps/calls.ts": 'import "../scheduler.ts";',
   "src/shared/node/disk.ts": 'import "node:fs";',
 };
 
@@ -136,18 +137,20 @@ const VIOLATIONS = [
     "layer 7",
   ]),
   ["sessions importing a feature", "src/client/session/a.ts", 'import "../work/tasks/tasks.ts";', "layer 6"],
-  [
-    "steps importing the task API",
-    "src/client/work/workflows/run/a.ts",
-    'import "../../tasks/tasks.ts";',
-    "task-folders",
-  ],
+  ["steps importing the task API", "src/client/work/tasks/run/a.ts", 'import "../tasks.ts";', "task-folders"],
   [
     "error copies importing a run",
-    "src/client/work/workflows/errors/a.ts",
-    'import "../run/scheduler.ts";',
+    "src/client/work/tasks/run/errors/a.ts",
+    'import "../scheduler.ts";',
     "task-folders",
   ],
+  [
+    "a folder importing its later subfolder",
+    "src/client/work/tasks/run/a.ts",
+    'import "./steps/calls.ts";',
+    "task-folders",
+  ],
+  ["the store importing a run", "src/client/work/tasks/store/a.ts", 'import "../run/scheduler.ts";', "task-folders"],
   ["claims importing the queue API", "src/client/work/queue/claims/a.ts", 'import "../queue.ts";', "queue-folders"],
   ["the queue importing tasks", "src/client/work/queue/a.ts", 'import "../tasks/tasks.ts";', "queue-to-tasks"],
   ["a shared work file importing tasks", "src/client/work/a.ts", 'import "./tasks/tasks.ts";', "queue-to-tasks"],
@@ -178,6 +181,12 @@ test("reports a cycle of type imports", async () => {
 test("reports a module without a layer", async () => {
   assert.deepEqual(await problemsWith({ "src/utils/a.ts": "export {};" }), [
     "src/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
+  ]);
+});
+
+test("reports a folder of tasks/ without a layer", async () => {
+  assert.deepEqual(await problemsWith({ "src/client/work/tasks/run/utils/a.ts": "export {};" }), [
+    "src/client/work/tasks/run/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
   ]);
 });
 

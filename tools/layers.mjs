@@ -53,28 +53,22 @@ export const MODULES = {
 };
 
 /**
- * The folders of tasks and workflows under `client/work`, lowest first. A file imports only from its own row and from
- * earlier ones. The first two import each other, because one transition writes a task's record and its steps. The files
- * directly in `tasks/` are the public classes, which may import all.
+ * The layers of `client/work/tasks` and the folders of each, lowest first. A file imports only from its own folder and
+ * from earlier ones, and a subfolder has a place of its own. The files directly in `tasks/` are the public classes,
+ * which may import all.
  */
-export const TASK_FOLDERS = [
-  ["tasks/state", "workflows/history"],
-  ["workflows/options"],
-  ["tasks/store"],
-  ["workflows/store"],
-  ["workflows/messages"],
-  ["tasks/changes"],
-  ["workflows/repair"],
-  ["tasks/listing"],
-  ["tasks/limits"],
-  ["workflows/errors"],
-  ["workflows/run"],
-  ["tasks/worker"],
-  ["workflows/replay"],
+export const TASK_LAYERS = [
+  ["format/task", "format/steps", "format"],
+  // `legacy` reads the store, and the later layers call it.
+  ["store/options", "store", "store/steps", "legacy"],
+  ["admin/messages", "admin/changes", "admin/repair", "admin/listing"],
+  ["limits"],
+  ["run/errors", "run/guesses", "run/log", "run", "run/divergence", "run/steps"],
+  ["worker/shared", "worker/services", "worker/attempt", "worker", "worker/replay"],
 ];
 
-/** The same for `client/work/queue`. */
-export const QUEUE_FOLDERS = [["store"], ["fleet"], ["claims"], ["delivery"], ["eager"], ["send"]];
+/** The folders of `client/work/queue`, in the same order. */
+export const QUEUE_FOLDERS = ["store", "fleet", "claims", "delivery", "eager", "send"];
 
 /** The package's entry points, which are above all layers. The other files directly in src/ are layer 0 and pure. */
 export const ENTRY_POINTS = ["index.ts", "core.ts"];

@@ -67,7 +67,7 @@ export const SUBJECTS = {
   transactions: ["src/client/transactions"],
   upgrades: [...REPLICATION, "src/client/work"],
   workflows: ["src/client/context", "src/client/work"],
-  "workflows/replay": ["src/client/work/workflows"],
+  "workflows/replay": ["format/steps", "legacy", "run", "worker/replay"].map((name) => `src/client/work/tasks/${name}`),
 };
 
 /** Returns the folders in which a change makes a test file urgent: its own, and those that it is about. */

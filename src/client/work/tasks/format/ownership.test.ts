@@ -6,44 +6,41 @@ import { test } from "node:test";
 
 const TASKS = join(import.meta.dirname, "..");
 
-/** The files outside `state/` that build writes, with what they write. */
+/** The files outside `format/` that build writes, with what they write. */
 const OTHER_WRITERS = {
   "admin/changes/copy-outcomes.ts": "the shared results of dependencies",
   "admin/changes/remove.ts": "the type's activity, without the error texts of release 0.10",
-  "legacy/stale-labels.ts": "the deletion of entries of labels that no task has",
   "admin/messages/mailbox.ts": "a message in a task's mailbox",
   "admin/repair/restore.ts": "the steps of a task that is retried",
+  "legacy/stale-labels.ts": "the deletion of entries of labels that no task has",
   "limits/key-limiter.ts": "the backlog marker of a limit key",
   "limits/override-view.ts": "the end of a limit key's pause",
   "limits/rate-window.ts": "the rate counter of a limit key",
   "limits/set-limits.ts": "the overrides of a limit key",
-  "run/steps/late-work.ts": "the delay of a suspension, among the steps",
   "run/log/step-log.ts": "steps",
-  "worker/shared/activity-recorder.ts": "the outcome counts of the type",
+  "run/steps/late-work.ts": "the delay of a suspension, among the steps",
   "worker/attempt/attempt.ts": "the application's keys, through the guard",
-  "worker/services/copy-sweeper.ts": "the deletion of unused copies of outcomes",
   "worker/attempt/finish.ts": "the chunks that a transition has returned for the parent",
+  "worker/services/copy-sweeper.ts": "the deletion of unused copies of outcomes",
   "worker/services/resumer.ts": "the deletion of notices",
+  "worker/shared/activity-recorder.ts": "the outcome counts of the type",
 };
 
-/** The transitions of workflows are in their history. */
-const isState = (file) => file.startsWith("state/") || file.startsWith("../workflows/history/");
+const isFormat = (file) => file.startsWith("format/");
 
 function filesMatching(pattern) {
-  const sources = globSync(["**/*.ts", "../workflows/**/*.ts"], { cwd: TASKS }).filter(
-    (file) => !file.endsWith(".test.ts"),
-  );
+  const sources = globSync("**/*.ts", { cwd: TASKS }).filter((file) => !file.endsWith(".test.ts"));
   const matching = sources.filter((file) => pattern.test(readFileSync(join(TASKS, file), "utf8")));
   return matching.map((file) => file.replaceAll("\\", "/"));
 }
 
-test("outside state/, only the listed files build writes", () => {
-  const writers = filesMatching(/\b(putOp|deleteOp|deletePrefixOp)\b/).filter((file) => !isState(file));
+test("outside format/, only the listed files build writes", () => {
+  const writers = filesMatching(/\b(putOp|deleteOp|deletePrefixOp)\b/).filter((file) => !isFormat(file));
   assert.deepEqual(new Set(writers), new Set(Object.keys(OTHER_WRITERS)));
 });
 
-test("state/ has no promise, store or clock", () => {
-  const impure = filesMatching(/\b(Promise<|Store\b|Clock\b|wallClock)/).filter((file) => file.startsWith("state/"));
+test("format/ has no promise, store or clock", () => {
+  const impure = filesMatching(/\b(Promise<|Store\b|Clock\b|wallClock)/).filter(isFormat);
   assert.deepEqual(impure, []);
 });
 

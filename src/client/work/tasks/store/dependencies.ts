@@ -1,6 +1,6 @@
 /**
  * Task dependencies. A task depends on tasks that were submitted earlier, so only a reused ID can form a cycle
- * (`dependency-cycles.ts`).
+ * (`../admin/changes/dependency-cycles.ts`).
  *
  *     submit ─▶ blocked: j/<id> holds the message, g/j/<id> the dependencies
  *                  │ all finished                                 │ one failed, was cancelled or expired (join "all")
@@ -13,13 +13,10 @@
  * and cancellation (`../format/task/outcome-copy.ts`), so that a dependency may expire before its dependant ends.
  */
 
-import { ignoringFalsy, invalidArgument, type Rule } from "../../../../shared/arguments/check.ts";
-import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { Store } from "../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { readNamed } from "../../../kv/multi-read.ts";
-import { identifier } from "../../../kv/names.ts";
 import { getOp } from "../../../kv/requests.ts";
 import { keysOf } from "../format/child-outcome.ts";
 import { decodeRecord } from "../format/task/format.ts";
@@ -69,27 +66,7 @@ interface OutcomeReader {
   readonly codec: { readonly cipher: TaskCipher; read(stored: unknown, name: string, type: string): Promise<unknown> };
 }
 
-const MAX_DEPENDENCIES = 4_096;
 const READ_BATCH_SIZE = 16;
-
-/** Validates a task reference. Extra properties are allowed, because a task handle has more than `type` and `id`. */
-const taskReference: Rule = (value, call, name) => {
-  is.objectWith("a task handle, or { type, id }", "type", "id")(value, call, name);
-  const { type, id } = value as TaskReference;
-  is.nameOf("task")(type, call, `${name}.type`);
-  identifier(id, call, `${name}.id`);
-  return value;
-};
-
-export const dependencyList: Rule = ignoringFalsy((value, call, name) => {
-  value = is.listOf(taskReference)(value, call, name);
-  if (Array.isArray(value) && value.length > MAX_DEPENDENCIES) {
-    throw invalidArgument(
-      `${call}: ${name} has ${value.length} tasks, limit is ${MAX_DEPENDENCIES}; join them in stages`,
-    );
-  }
-  return value;
-});
 
 /** Explains why a task fails because of this dependency. `record` is null if the dependency no longer exists. */
 export function failureReason({ type, id }: TaskReference, record: FinishedRecord | null): StoredText {

@@ -23,7 +23,7 @@ import type { DebounceOptions } from "../../../storage/debounce.ts";
 import { type TaskLabels, taskLabels } from "../../format/task/labels.ts";
 import type { TaskMessages } from "../../format/task/message-types.ts";
 import type { Join, TaskReference } from "../../format/task/record.ts";
-import { dependencyList } from "../dependencies.ts";
+import { dependencyList } from "./dependency-list.ts";
 import { type ListedErrors, listedErrors } from "./error-catalog.ts";
 import { schemasByName } from "./schema.ts";
 import { STEP_DEFAULTS, type TaskStepDefaults } from "./step-defaults.ts";
