@@ -2,13 +2,15 @@
  * Counts and changes the tasks that match a filter. The browser collects their IDs a page at a time, and sends them back
  * in batches. So it can show progress and stop, and an action reaches only tasks that are as they were counted.
  */
+
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import { removal, removeErrorTexts } from "../../client/work/tasks/admin/changes/remove.ts";
+import { removal } from "../../client/work/tasks/admin/changes/remove.ts";
 import { checkFilter, FILTER } from "../../client/work/tasks/admin/listing/filter.ts";
 import { Matcher } from "../../client/work/tasks/admin/listing/match.ts";
 import { cancelAllWithDescendants } from "../../client/work/tasks/admin/repair/cancel-descendants.ts";
 import { warnIfRefused } from "../../client/work/tasks/admin/repair/retried-children.ts";
 import type { StoredTask } from "../../client/work/tasks/format/stage.ts";
+import { removeErrorTexts } from "../../client/work/tasks/legacy/error-texts.ts";
 import {
   changeTasks,
   readTasks,

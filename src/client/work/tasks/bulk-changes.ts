@@ -6,7 +6,7 @@ import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { BULK, type BulkOptions, batchesOf, oneOrMore } from "../storage/bulk.ts";
-import { removal, removeErrorTexts } from "./admin/changes/remove.ts";
+import { removal } from "./admin/changes/remove.ts";
 import { removeMessagesTo } from "./admin/changes/remove-messages.ts";
 import { countTasks } from "./admin/listing/counts.ts";
 import {
@@ -29,6 +29,7 @@ import { warnIfRefused } from "./admin/repair/retried-children.ts";
 import { RETRY, resubmit, type TaskRetryOptions } from "./admin/repair/retry.ts";
 import type { Wording } from "./format/advice.ts";
 import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "./format/stage.ts";
+import { removeErrorTexts } from "./legacy/error-texts.ts";
 import { deleteStaleLabels } from "./legacy/stale-labels.ts";
 import { changeTasks, readTasks, TASKS_PER_CHANGE, type TaskChange } from "./store/stored-task.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";

@@ -93,7 +93,7 @@ export function remove(space: KeySpace, task: Task, parent: TaskReference | unde
     const { commit } = reportWrites(parent, id, () => ({ ...childOutcome(id, null, now), isReplaceable: true }));
     return { success: [...success, ...deleteUnfinished(space, task, record), ...commit] };
   }
-  // Earlier releases left these to some finished tasks.
+  // A legacy task can still have these after its end.
   const leftOver = [keys.queueTimeout(id), keys.checkpoint(id), keys.progress(id), keys.after(id)];
   return { success: [...success, ...deleteOutcome(space, task, record), ...leftOver.map((key) => deleteOp(key))] };
 }

@@ -9,9 +9,9 @@ const TASKS = join(import.meta.dirname, "..");
 /** The files outside `format/` that build writes, with what they write. */
 const OTHER_WRITERS = {
   "admin/changes/copy-outcomes.ts": "the shared results of dependencies",
-  "admin/changes/remove.ts": "the type's activity, without the error texts of release 0.10",
   "admin/messages/mailbox.ts": "a message in a task's mailbox",
   "admin/repair/restore.ts": "the steps of a task that is retried",
+  "legacy/error-texts.ts": "the type's activity, without its error texts",
   "legacy/stale-labels.ts": "the deletion of entries of labels that no task has",
   "limits/key-limiter.ts": "the backlog marker of a limit key",
   "limits/override-view.ts": "the end of a limit key's pause",

@@ -117,7 +117,7 @@ export function messageKeys(space: KeySpace, id: string, location: TaskLocation)
   return key === undefined ? places : places.set(keys.delayedKeyed(dueMs, encodeLimitKey(key), messageId), "delay");
 }
 
-/** Version 0.1 stored every message of a backlog as if it had the default priority. */
+/** A legacy message is in the backlog under the default priority, whatever its own is. */
 function backlogKeys({ keys }: KeySpace, { priority, messageId, key }: TaskLocation): readonly ByteString[] {
   if (key === undefined) return [];
   return [...new Set([priority, DEFAULT_PRIORITY])].map((each) =>

@@ -65,7 +65,7 @@ export function holdsKey({ keys, layout }: KeySpace, marker: UniqueMarker, found
   if (hasQueueTimeout === true && !mayHaveStarted && !found.has(keys.queueTimeout(id))) return false;
   if (until === "finished") return true;
   if (mayHaveStarted || cancels(found.get(keys.cancellation(id))?.value, messageId)) return false;
-  // A task whose first run snoozed under 0.4 is stored without the count, and also without this field.
+  // A legacy task whose first run snoozed is stored without the count, and also without this field.
   const record = decodeRecord(kv.key, kv.value);
   return record.state === "open" && record.unique !== undefined;
 }

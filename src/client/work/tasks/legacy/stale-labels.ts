@@ -1,4 +1,4 @@
-/** Deletes the entries that release 0.10 has left in the index of labels, when it finished or removed their tasks. */
+/** Release 0.10 knows no labels. It drops them from a record that it rewrites, and leaves their entries in the index. */
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { OperationContext } from "../../../context/operation-context.ts";
 import { textOfPart } from "../../../kv/names.ts";
@@ -6,11 +6,23 @@ import { comparison, deleteOp, prefixRange } from "../../../kv/requests.ts";
 import { scanValues } from "../../../kv/value-scan.ts";
 import { batchesOf, type ConditionalWrite, commitAll } from "../../storage/bulk.ts";
 import { knownHistory } from "../format/task/format.ts";
-import { withLabels } from "../store/history.ts";
+import type { TaskRecord } from "../format/task/record.ts";
+import { readOpenHistory } from "../store/history.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
-/** Tests every entry under `prefix` against its task. */
+/** Restores the labels of an open record from its message, which still has them. */
+export async function withLabels(
+  typeContext: TaskTypeContext,
+  id: string,
+  record: TaskRecord,
+  ctx: OperationContext,
+): Promise<TaskRecord> {
+  if (record.state !== "open" || record.labels !== undefined) return record;
+  return { ...record, labels: (await readOpenHistory(typeContext, id, record, ctx)).labels };
+}
+
+/** Deletes the entries under `prefix` whose task is gone or lacks that label. */
 export async function deleteStaleLabels(
   typeContext: TaskTypeContext,
   prefix: ByteString,

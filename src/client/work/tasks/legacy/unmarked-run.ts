@@ -1,5 +1,5 @@
 /**
- * Reads the history of an unmarked task (`./replay-options.ts`). Its earlier runs differ from others in three ways:
+ * Reads the history of an unmarked task (`replay-options.ts`). Its earlier runs differ from others in three ways:
  *
  * - They continued without reaching a stored step. A replay may therefore pass over steps too, but not over the latest.
  * - They got the original error of a step. A replay that tests a part which the copy lacks may take another branch,
@@ -8,16 +8,29 @@
  *
  * `../run/steps/output-calls.ts` passes over the `publish` and `append` calls that were guessed in the same way.
  */
+
+import { logOf } from "../../../../shared/arguments/warning.ts";
 import { textOf } from "../../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { PATHS, type Step } from "../format/steps/step-format.ts";
+import { PATHS, type Step, type StepData } from "../format/steps/step-format.ts";
 import type { Effect, Effects } from "../format/task/effects.ts";
-import type { Replay } from "../run/replay.ts";
-import type { StepRunnerParts } from "../run/run-parts.ts";
-import { warnDiscardedEffect } from "../run/step-warnings.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+/** What it needs of the run, which is a later layer. */
+interface RunParts {
+  readonly typeContext: TaskTypeContext;
+  readonly delivery: { readonly attempt: number; readonly value: { readonly id: string } };
+  readonly log: { readonly loaded: readonly Step[]; readonly data: StepData };
+}
+
+/** See `../run/replay.ts`. */
+interface Replay {
+  readonly point: string;
+  expects(step: Step): boolean;
+}
 
 export class UnmarkedRun {
-  readonly #parts: StepRunnerParts;
+  readonly #parts: RunParts;
   readonly #replay: Replay;
   readonly #effects: Effects;
   readonly #latest: Step | undefined;
@@ -25,7 +38,7 @@ export class UnmarkedRun {
   readonly #unrepeated = new Map<ByteString, { readonly effect: Effect; readonly call: string }>();
   #lastCall = { point: "", number: 0 };
 
-  constructor(parts: StepRunnerParts, replay: Replay, effects: Effects) {
+  constructor(parts: RunParts, replay: Replay, effects: Effects) {
     this.#parts = parts;
     this.#replay = replay;
     this.#effects = effects;
@@ -73,4 +86,17 @@ export class UnmarkedRun {
       warnDiscardedEffect(this.#parts.typeContext, this.#parts.delivery.value.id, textOf(key));
     }
   }
+}
+
+/** Appears for each task, because an operator must check whether the effect is missing. */
+function warnDiscardedEffect({ type, store }: TaskTypeContext, id: string, key: string): void {
+  const problem =
+    `the task ${id} commits no effect on ${JSON.stringify(key)}, because an earlier attempt added it with task.effect() ` +
+    "beside a running step, and its handler has not added it again. If that step added it, write the key yourself";
+  logOf(store.clock).warnOnce(
+    `task ${JSON.stringify(type)}: ${problem}`,
+    "QUORATE_EFFECT_DROPPED",
+    `${problem} in task ${type}`,
+    { taskType: type },
+  );
 }

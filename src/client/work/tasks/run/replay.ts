@@ -4,8 +4,9 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { BranchMessages } from "../format/steps/branch-messages.ts";
 import { generationAfter } from "../format/steps/generations.ts";
 import { PATHS, type Step, type StepIdentity } from "../format/steps/step-format.ts";
-import { descendantsOf, isUnplaced, triggersOf } from "../format/steps/step-order.ts";
+import { isUnplaced } from "../format/steps/step-order.ts";
 import type { StepKind } from "../format/task/record.ts";
+import { stepsAfterSnooze } from "../legacy/old-steps.ts";
 import type { StepPromise } from "./guesses/step-promise.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 
@@ -165,21 +166,4 @@ export class Replay {
   get #now(): number {
     return this.#parts.typeContext.store.clock.now();
   }
-}
-
-/**
- * Up to release 0.10, a step's snooze reached the handler. It is the only result that steps can follow without it being
- * stored. Its step runs again before they are reached.
- */
-function stepsAfterSnooze(steps: readonly Step[]): ReadonlySet<Step> {
-  const positions = new Set(steps.map(({ finished }) => finished));
-  const roots = steps.filter(({ after = 0, isDetached }) => after > 0 && !positions.has(after) && !isDetached);
-  const [first] = roots;
-  if (first === undefined) return new Set();
-  const isOpen = steps.some(({ kind, state, startedIn, generation }) =>
-    state === "reset" ? startedIn === generation : kind === "step" && state === "waiting",
-  );
-  // Until then, a join can also depend on it.
-  if (isOpen) return new Set(steps.filter(({ started }) => started >= first.started));
-  return new Set([...roots, ...descendantsOf(roots, triggersOf(steps))]);
 }

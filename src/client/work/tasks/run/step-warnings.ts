@@ -39,14 +39,6 @@ export function warnEffectsAfterCompletion(
   warn(typeContext, "QUORATE_EFFECT_DROPPED", "effect after completion", problem);
 }
 
-/** Appears for each task, because an operator must check whether the effect is missing. */
-export function warnDiscardedEffect(typeContext: TaskTypeContext, id: string, key: string): void {
-  const problem =
-    `the task ${id} commits no effect on ${JSON.stringify(key)}, because an earlier attempt added it with task.effect() ` +
-    "beside a running step, and its handler has not added it again. If that step added it, write the key yourself";
-  warn(typeContext, "QUORATE_EFFECT_DROPPED", problem, problem);
-}
-
 export function warnTimeoutCut(typeContext: TaskTypeContext, { name }: Step, timeoutMs: number, runMs: number): void {
   const problem =
     `runMs (${runMs} ms) has interrupted the step ${JSON.stringify(name)} before its timeoutMs (${timeoutMs} ms), ` +

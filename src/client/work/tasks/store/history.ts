@@ -78,17 +78,6 @@ export async function readOpenHistory(
   }
 }
 
-/** Restores the labels of an open record that a worker of release 0.10 has rewritten. They are still in the message. */
-export async function withLabels(
-  typeContext: TaskTypeContext,
-  id: string,
-  record: TaskRecord,
-  ctx: OperationContext,
-): Promise<TaskRecord> {
-  if (record.state !== "open" || record.labels !== undefined) return record;
-  return { ...record, labels: (await readOpenHistory(typeContext, id, record, ctx)).labels };
-}
-
 /** Returns null if the input was not retained, or was deleted meanwhile. */
 export async function readInput(
   typeContext: TaskTypeContext,

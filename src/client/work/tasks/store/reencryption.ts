@@ -22,7 +22,7 @@ export function reencryptInput(codec: TaskCodec, stored: unknown): unknown {
     if (ciphertextOf(stored) === undefined && writer?.allowPlaintext === false) return stored;
     const plain = codec.decrypt(stored, "a value");
     if (writer !== undefined) return { [TEXT]: writer.encrypt(bytesOf(encodeJson(plain))) };
-    // Release 0.4 does not escape a user's value that looks like a ciphertext.
+    // In a legacy task, a user's value that looks like a ciphertext is not escaped.
     return ciphertextOf(plain) === undefined ? plain : stored;
   });
 }

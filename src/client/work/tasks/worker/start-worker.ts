@@ -5,13 +5,13 @@ import { taskMetrics } from "../../../telemetry/task-metrics.ts";
 import { Tickets } from "../../queue/claims/tickets.ts";
 import type { Queue } from "../../queue/queue.ts";
 import type { Job } from "../format/task/record.ts";
+import { untracedStateCheck } from "../legacy/untraced-state.ts";
 import { OverrideView } from "../limits/override-view.ts";
 import { typeLimitOf } from "../limits/type-limit.ts";
 import { UsageView } from "../limits/usage-view.ts";
 import { DEFAULT_STEPS } from "../store/options/step-defaults.ts";
 import { encodeSettings, workerSettings } from "../store/options/type-settings.ts";
 import type { Handler } from "./attempt/attempt.ts";
-import { untracedStateCheck } from "./attempt/saved-state.ts";
 import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import { type TaskBatching, TaskWorker, type TaskWorkerOptions } from "./task-worker.ts";
 

@@ -181,7 +181,7 @@ export class TaskSettler {
     try {
       await this.#complete(task, value, effects, attempt);
     } catch (error) {
-      // Release 0.3 did not check the keys before the commit, and a call that is not awaited does so too late.
+      // A call that is not awaited checks the keys only after the commit, and those of a legacy completion were never checked.
       const refused = isRefusal(error) ? await unstorable(store, effects.all) : [];
       if (refused.length === 0) throw error;
       effects.remove(refused);

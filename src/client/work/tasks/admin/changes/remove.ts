@@ -2,14 +2,12 @@
 
 import type { Spec } from "../../../../../shared/arguments/check.ts";
 import * as is from "../../../../../shared/arguments/rules.ts";
-import type { RequestOp } from "../../../../../shared/wire/kv.ts";
 import type { CallOptions } from "../../../../connection/store.ts";
-import { hasCode, type OperationContext } from "../../../../context/operation-context.ts";
-import { comparison, deleteOp, putOp, rangeRequest } from "../../../../kv/requests.ts";
+import type { OperationContext } from "../../../../context/operation-context.ts";
 import type { Change } from "../../format/events.ts";
 import type { StoredTask } from "../../format/stage.ts";
-import { decodeActivity, hasErrorText } from "../../format/task/activity.ts";
-import { encodeJson, type TaskReference } from "../../format/task/record.ts";
+import type { TaskReference } from "../../format/task/record.ts";
+import { removeErrorTexts } from "../../legacy/error-texts.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { changeOf, changeTasks, type TaskChange } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -36,24 +34,6 @@ export async function removeTask(
     removeErrorTexts(typeContext, ctx),
   ]);
   return changed > 0;
-}
-
-/** Removes the copies of steps' errors that release 0.10 has stored in the type's activity. Call it with each removal. */
-export async function removeErrorTexts({ store, keys }: TaskTypeContext, ctx: OperationContext): Promise<void> {
-  for (;;) {
-    const [kv] = (await ctx.race(store.range(rangeRequest(keys.activity), ctx.callOptions()))).kvs;
-    if (kv === undefined || !hasErrorText(kv)) return;
-    const compare = [comparison(kv.key, { modRevision: kv.modRevision })];
-    const write = async (op: RequestOp): Promise<boolean> =>
-      (await ctx.race(store.txn({ compare, success: [op], failure: [] }, ctx.callOptions()))).succeeded;
-    const isWritten = await write(putOp(kv.key, encodeJson(decodeActivity(kv)), kv.lease)).catch((error: unknown) => {
-      // A full store accepts only deletions.
-      if (hasCode(error, "NO_SPACE")) return write(deleteOp(kv.key));
-      if (hasCode(error, "OUTCOME_UNKNOWN", "LEASE_NOT_FOUND")) return false;
-      throw error;
-    });
-    if (isWritten) return;
-  }
 }
 
 /** Returns the change that deletes a task, or null if a worker holds it. */

@@ -10,6 +10,7 @@ import { countWorkers } from "../../../handlers/worker-registry.ts";
 import { decodeRecord } from "../../format/task/format.ts";
 import type { TaskReference } from "../../format/task/record.ts";
 import { recipientTypeOf } from "../../format/task/sending-task.ts";
+import { FIRST_SENDING_RELEASE } from "../../legacy/releases.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { readOpenHistory } from "../../store/history.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -72,7 +73,7 @@ async function findCause(
     const cause = await unservedCause(typeContext, subject, problem, ctx);
     const recipient = recipientTypeOf(task.type);
     if (cause?.code === "QUORATE_NO_WORKER" && recipient !== undefined) {
-      const remedy = `start a worker of task type ${JSON.stringify(recipient)}, of release 0.11 or later`;
+      const remedy = `start a worker of task type ${JSON.stringify(recipient)}, of release ${FIRST_SENDING_RELEASE} or later`;
       return { ...cause, message: `${problem}, but nothing delivers the messages of tx.send: ${remedy}` };
     }
     if (cause !== null) return cause;

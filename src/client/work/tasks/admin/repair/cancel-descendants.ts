@@ -141,7 +141,7 @@ function interrupted({ type }: TaskTypeContext, ids: readonly string[], cause: u
 
 /**
  * Cancel the parents first, so that they neither react to the end of a child nor start another.
- * @param before their markers from before that. The archive may expire at once, or lack them if release 0.3 writes it.
+ * @param before their markers from before that. The archive may expire at once, and a legacy one lacks them.
  * @throws QuorateError `PERMISSION_DENIED`, once it has cancelled the descendants that this client may write
  */
 async function cancelDescendants(

@@ -1,4 +1,5 @@
 /** Decides which steps and messages a retried task starts with. */
+
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { bindToBranches } from "../../format/steps/branch-messages.ts";
 import { encodeCleanups, failedCleanupsIn } from "../../format/steps/cleanup-marker.ts";
@@ -14,8 +15,9 @@ import {
   totalsOf,
   unfinishedChildren,
 } from "../../format/steps/step-format.ts";
-import { descendantsOf, endOf, firstStartOf, triggersOf, withTriggers } from "../../format/steps/step-order.ts";
+import { descendantsOf, endOf, firstStartOf, triggersOf } from "../../format/steps/step-order.ts";
 import type { TaskReference } from "../../format/task/record.ts";
+import { withTriggers } from "../../legacy/old-steps.ts";
 import { type ChildCall, RetriedChildren } from "./retried-children.ts";
 import { type Followers, followersOf, hasLostRace } from "./retry-refusals.ts";
 import { type StepSelector, selectForRetry } from "./step-selector.ts";

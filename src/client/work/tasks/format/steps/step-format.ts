@@ -95,7 +95,7 @@ export const PATHS = {
   checkpoint: "k/checkpoint",
   /** The number of registered cleanup steps. */
   cleanups: "k/cleanups",
-  /** Identifies the last of them. In data of 0.3, it can be absent or stale. */
+  /** Identifies the last of them. In legacy data, it can be absent or stale. */
   lastCleanup: "k/last-cleanup",
   /** Each says that earlier runs have children of a type, and how their IDs begin. They outlast a continuation. */
   allChildren: "k/children/",
@@ -186,7 +186,7 @@ export interface Step extends StepIdentity, RetryFields {
   /** The positions of the start and the finish among those of all the task's steps. */
   readonly started: number;
   readonly finished?: number | undefined;
-  /** The position of the last result that the handler had got when it made the call, or 0. Absent before 0.5. */
+  /** The position of the last result that the handler had got when it made the call, or 0. A legacy step lacks it. */
   readonly after?: number | undefined;
   readonly startedAt: number;
   readonly finishedAt?: number | undefined;
@@ -211,7 +211,7 @@ export interface Step extends StepIdentity, RetryFields {
   readonly thrownCause?: ThrownValue | undefined;
   /**
    * For each error in the copy: how many of its `subclasses` the first run lacked. Listing them later changes no replay.
-   * Only a child's error lacks any, or a step's in a release up to 0.10.
+   * Only a child's error lacks any, or a legacy step's.
    */
   readonly unlistedClasses?: readonly number[] | undefined;
   /** The effects that its function added. */
@@ -226,7 +226,7 @@ export interface Step extends StepIdentity, RetryFields {
   readonly isReplaceable?: true | undefined;
   /** Set on a `step` whose result is in chunks: the type of its task. See `withStoredChild`. */
   readonly chunkedIn?: string | undefined;
-  /** Only in an archive: the size of a value that was dropped. Absent before 0.5. */
+  /** Only in an archive: the size of a value that was dropped. A legacy step lacks it. */
   readonly omittedBytes?: number | undefined;
   /** Empty for `undefined`. */
   readonly value: ByteString;
@@ -244,9 +244,9 @@ export interface ErrorCopy {
   readonly properties?: Readonly<Record<string, unknown>>;
   /** The names of the application's classes between the error and `className`, most derived first. */
   readonly subclasses?: readonly string[] | undefined;
-  /** For each of `subclasses`. Absent before 0.9, and unless the option `errors` is an object. */
+  /** For each of `subclasses`. Absent in a legacy step, and unless the option `errors` is an object. */
   readonly stableNames?: readonly StableNames[] | undefined;
-  /** Absent before 0.5. */
+  /** A legacy step lacks it. */
   readonly details?: ObjectCopy;
 }
 
@@ -316,9 +316,9 @@ export interface ChildOutcome {
   readonly at: number;
   /** Set unless the child succeeded. */
   readonly error?: StoredError | undefined;
-  /** The class and data of `error.cause`, unless they are in its ciphertext. Absent before 0.6. */
+  /** The class and data of `error.cause`, unless they are in its ciphertext. A legacy outcome lacks it. */
   readonly thrownCause?: ThrownValue | undefined;
-  /** Set if the child was purged before it finished, or has failed without finishing a step. Absent before 0.6. */
+  /** Set if the child was purged before it finished, or has failed without finishing a step. A legacy outcome lacks it. */
   readonly isReplaceable?: true | undefined;
   /** Empty if the result is at `largeResult`. */
   readonly value: ByteString;
@@ -336,7 +336,7 @@ export function idempotencyKey(step: StepIdentity & Pick<Step, "generation">): s
 }
 
 /**
- * The stored form of a `step` with chunks names a child, which `decodeItem` removes. Keep it: 0.11 reads this form.
+ * The stored form of a `step` with chunks names a child, which `decodeItem` removes. Legacy workers read this form.
  */
 export function withStoredChild(step: Step): Step {
   return step.chunkedIn === undefined ? step : { ...step, child: { type: step.chunkedIn, id: OWN_RESULTS } };

@@ -41,16 +41,3 @@ export function descendantsOf(roots: Iterable<Step>, triggers: ReadonlyMap<Step,
   }
   return descendants;
 }
-
-/** Adds `after` to the steps of earlier releases, where only one result can have led to the step. */
-export function withTriggers(steps: readonly Step[]): Step[] {
-  const results = steps.flatMap(({ started, finished }) => (finished === undefined ? [] : [{ started, finished }]));
-  results.sort((a, b) => a.finished - b.finished);
-  let count = 0;
-  return steps.map((step) => {
-    while ((results[count]?.finished ?? step.started) < step.started) count++;
-    const [previous, last] = [results[count - 2], results[count - 1]];
-    const isCertain = last !== undefined && (previous?.finished ?? 0) < last.started;
-    return step.after === undefined && isCertain ? { ...step, after: last.finished } : step;
-  });
-}

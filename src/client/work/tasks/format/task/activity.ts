@@ -19,17 +19,13 @@ export interface Activity extends Record<Period, Record<string, Outcomes>> {
 }
 
 /**
- * Leaves out the error texts that releases up to 0.10 store, so that each write removes them.
+ * Leaves out the error texts (`../../legacy/error-texts.ts`), so that each write removes them.
  * @throws QuorateError `MALFORMED`
  */
 export function decodeActivity(kv: KeyValue | undefined): Activity {
   const activity = { hour: {}, day: {}, leasedAt: 0, ...(kv && (decodeJson(kv.key, kv.value) as Partial<Activity>)) };
   activity.steps &&= activity.steps.map(({ last: { at, id, step }, ...rest }) => ({ ...rest, last: { at, id, step } }));
   return activity;
-}
-
-export function hasErrorText({ value }: KeyValue): boolean {
-  return value.includes('"reason":"');
 }
 
 /** Adds outcomes by minute. Old buckets are dropped by count, so that a worker whose clock is ahead erases nothing else. */

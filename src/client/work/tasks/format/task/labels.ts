@@ -2,7 +2,7 @@
  * A task's labels, and their index.
  *
  * The labels are in the task's message and its open record, and later in its history. The index has one entry for each,
- * which is written and deleted with the record and shares its lease. An entry is only a hint, because data of 0.10
+ * which is written and deleted with the record and shares its lease. An entry is only a hint, because legacy data
  * can hold stale entries: a search tests the task itself, and `../../legacy/stale-labels.ts` deletes what is left.
  */
 import { badValue, invalidArgument, type Rule } from "../../../../../shared/arguments/check.ts";

@@ -8,7 +8,7 @@
  *
  * `<run>` is the dependant's first message ID, so a later task with its ID ignores copies that are left over.
  * `<source>` is `<type>/<id>/<revision>` of the dependency's record.
- * A failure is not copied, because a retry outdates it. Readers ignore those that release 0.11 has stored in `.other`.
+ * A failure is not copied, because a retry outdates it. Readers ignore those that a legacy worker has stored in `.other`.
  */
 import type { ByteString, KeyValue, RequestOp } from "../../../../../shared/wire/kv.ts";
 import { textOfPart } from "../../../../kv/names.ts";

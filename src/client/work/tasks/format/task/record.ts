@@ -86,7 +86,7 @@ export interface Job {
 }
 
 /**
- * The data retained for inspecting and retrying a task; see `../endings.ts`. Records written by older clients have none.
+ * The data retained for inspecting and retrying a task; see `../endings.ts`. A legacy record has none.
  */
 export interface History {
   /** JSON text and its note; empty for `undefined`. */
@@ -154,7 +154,7 @@ export interface OpenRecord extends TaskLocation {
   readonly postponed?: StoredPostponement | undefined;
   readonly errors?: readonly StoredFailure[] | undefined;
   readonly parent?: TaskReference | undefined;
-  /** A copy of those in the message. A record that release 0.10 has rewritten lacks it. */
+  /** A copy of those in the message. A legacy record can lack it; see `withLabels`. */
   readonly labels?: TaskLabels | undefined;
   /** Set when the task is suspended. It remains if the task is resumed by its due time. */
   readonly waits?: readonly TaskWait[];

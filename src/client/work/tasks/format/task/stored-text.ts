@@ -19,7 +19,7 @@ export function libraryText(text: string): StoredText {
 /** Ends the reason of a refused run. By it, a parent keeps its child's failure from its `catch`. */
 export const REFUSAL_SUFFIX = " (the handler cannot catch this error)";
 
-/** The stored form of `REFUSAL_SUFFIX`. Workers of 0.11 compare these exact bytes. */
+/** The stored form of `REFUSAL_SUFFIX`. Legacy workers compare these exact bytes. */
 const STORED_REFUSAL_SUFFIX = ' (onAmbiguity is "refuse")';
 
 export function encodeRefusal(plain: string): string {

@@ -92,7 +92,7 @@ export class Reviver {
     const hasName = stableNames === null && subclasses[0] === Object.getPrototypeOf(error).constructor.name;
     const lostClass = isRestored || hasName ? undefined : (stableNames?.[0] ?? subclasses[0]);
     inheritGetters(error, details?.lost ?? []);
-    // Earlier releases do not record what they leave out.
+    // A legacy copy does not record what it leaves out.
     const unnamed = details === undefined ? "any" : details.unnamed;
     if (this.#hasOriginal) this.#watchUnnamed(path, error, unnamed, lostClass, details);
     return error;

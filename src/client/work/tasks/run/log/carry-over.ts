@@ -2,6 +2,7 @@
  * Bounds what a task takes into its next run. Each write here leaves the task consistent, so the holder may crash
  * before the continuation.
  */
+
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import {
   EMPTY_STREAM,
@@ -23,6 +24,7 @@ import {
   valueBytesOf,
 } from "../../format/steps/step-format.ts";
 import { encodeJson } from "../../format/task/record.ts";
+import { isUnnumbered } from "../../legacy/old-steps.ts";
 import type { StepLog } from "./step-log.ts";
 
 const KEPT_MESSAGE_IDS = 1_000;
@@ -61,8 +63,8 @@ async function trimMessageIds(log: StepLog, firstKept: number): Promise<void> {
   const writes: [ByteString, ByteString | null][] = [];
   for (const [path, number] of log.data) {
     if (!path.startsWith(PATHS.messageIds) || pending.has(path) || isRequest(number)) continue;
-    // Earlier releases store no number, so their IDs age from now.
-    if (number === "") writes.push([path, String(messages)]);
+    // Such an ID ages from now.
+    if (isUnnumbered(number)) writes.push([path, String(messages)]);
     else if (Number(number) < firstKept) writes.push([path, null]);
   }
   while (writes.length > 0) await log.put(new Map(writes.splice(0, KEYS_PER_WRITE)));

@@ -60,7 +60,7 @@ export class Outputs {
       );
     }
     return {
-      // Each encryption of a value differs. The note is left out, because release 0.10 has stored checksums without it.
+      // Each encryption of a value differs. The note is left out, because stored checksums do not include it.
       checksum: () =>
         murmur53(splitNote(codec.cipher.writer && encoded ? encodeJson(codec.decrypt(stored, name)) : encoded)[0], 0),
       writes: (source) => (kind === "publish" ? this.#publish(name, encoded) : this.#append(name, encoded, source)),

@@ -512,7 +512,7 @@ export class StepRunner implements StepCalls {
     if (message !== undefined && call.writesOnMessage !== undefined) {
       finish = { ...finish, writes: call.writesOnMessage(step, message.id) };
     } else if (message !== undefined && value === "null" && step.dueAt !== undefined) {
-      // Release 0.10 can send null, which would look like the timeout.
+      // A legacy message can be null, which would look like the timeout.
       finish = { ...finish, fields: { ...finish.fields, value: "" } };
     }
     this.host.heartbeat();

@@ -69,7 +69,7 @@ export const OMITTED_SETTINGS: Settings = {
   encryption: "none",
 };
 
-/** No option sets these. They must be stored: workers of 0.11 compare them, and read an omitted one as another value. */
+/** No option sets these. They must be stored: legacy workers compare them, and read an omitted one as another value. */
 export const FIXED_SETTINGS: Settings = {
   refundTypeRate: true,
   singleAttemptShutdown: "finish",

@@ -3,7 +3,6 @@
 import type { QuorateError } from "../../../../../errors.ts";
 import { resultNotStored } from "../../../../../shared/arguments/result.ts";
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
-import { getPrefixOp, readNamed } from "../../../../kv/multi-read.ts";
 import { parseCheckpoint } from "../../format/task/format.ts";
 import { notStoredOf } from "../../format/task/large-value.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -84,22 +83,4 @@ export class SavedState<State> {
     this.flushed = writing.catch(() => undefined);
     return writing;
   }
-}
-
-/**
- * Version 0.1 handed back a task's only attempt without recording that it had run. Returns a function that tells whether
- * such a task may have a checkpoint or progress value. It reads once, which saves a read for each task.
- */
-export function untracedStateCheck({ store, keys }: TaskTypeContext): () => Promise<boolean> {
-  const first = { keysOnly: true, limit: 1, maxCount: 0 };
-  const reads = { pages: keys.savedStates.map((prefix) => getPrefixOp(prefix, first)) };
-  let found: Promise<boolean> | null = null;
-  return () =>
-    (found ??= readNamed(store, reads, {}).then(
-      ({ pages }) => pages.some(({ kvs }) => kvs.length > 0),
-      () => {
-        found = null;
-        return true;
-      },
-    ));
 }

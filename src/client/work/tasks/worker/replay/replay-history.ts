@@ -5,6 +5,7 @@
  * after it may be work outside steps that must not run twice. The handler's calls then stay pending, and its signal is not
  * aborted, so it does not clean up after the real task either.
  */
+
 import type { Clock, Scheduled } from "../../../../../environment.ts";
 import { isError } from "../../../../../errors.ts";
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
@@ -20,7 +21,8 @@ import {
   type StepIdentity,
   stepsIn,
 } from "../../format/steps/step-format.ts";
-import { triggersOf, withTriggers } from "../../format/steps/step-order.ts";
+import { triggersOf } from "../../format/steps/step-order.ts";
+import { withTriggers } from "../../legacy/old-steps.ts";
 import type { StepPromise } from "../../run/guesses/step-promise.ts";
 import { Replay } from "../../run/replay.ts";
 import type { Actions, DryRun } from "../../run/run-parts.ts";

@@ -1,6 +1,6 @@
 /**
  * Deletes the copies of dependencies' outcomes that no task needs (`../../format/task/outcome-copy.ts`). A task that ends deletes its
- * own, so these are the shared results, and the copies of tasks that have expired, or that release 0.10 has ended.
+ * own, so these are the shared results, and the copies of tasks that have expired, or that a legacy worker has ended.
  */
 import type { Scheduled } from "../../../../../environment.ts";
 import type { ByteString, KeyValue } from "../../../../../shared/wire/kv.ts";

@@ -1,0 +1,29 @@
+/** Releases up to 0.10 keep copies of steps' errors in a type's activity, where they would outlast their tasks. */
+import type { KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { comparison, deleteOp, putOp, rangeRequest } from "../../../kv/requests.ts";
+import { decodeActivity } from "../format/task/activity.ts";
+import { encodeJson } from "../format/task/record.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+
+/** Call it with each removal of tasks. */
+export async function removeErrorTexts({ store, keys }: TaskTypeContext, ctx: OperationContext): Promise<void> {
+  for (;;) {
+    const [kv] = (await ctx.race(store.range(rangeRequest(keys.activity), ctx.callOptions()))).kvs;
+    if (kv === undefined || !hasErrorText(kv)) return;
+    const compare = [comparison(kv.key, { modRevision: kv.modRevision })];
+    const write = async (op: RequestOp): Promise<boolean> =>
+      (await ctx.race(store.txn({ compare, success: [op], failure: [] }, ctx.callOptions()))).succeeded;
+    const isWritten = await write(putOp(kv.key, encodeJson(decodeActivity(kv)), kv.lease)).catch((error: unknown) => {
+      // A full store accepts only deletions.
+      if (hasCode(error, "NO_SPACE")) return write(deleteOp(kv.key));
+      if (hasCode(error, "OUTCOME_UNKNOWN", "LEASE_NOT_FOUND")) return false;
+      throw error;
+    });
+    if (isWritten) return;
+  }
+}
+
+function hasErrorText({ value }: KeyValue): boolean {
+  return value.includes('"reason":"');
+}
