@@ -8,6 +8,7 @@ export const BUTTONS: Readonly<Record<Remedy["action"], string>> = {
   rewind: "Rewind to here",
   remove: "Remove",
   cancel: "Cancel task",
+  cancelKeepingSteps: "Keep steps and cancel",
 };
 
 export const AS_BUTTONS: Wording = {

@@ -202,6 +202,31 @@ for (const [form, rethrow] of Object.entries({
   });
 }
 
+for (const [call, cancel] of Object.entries({
+  "cancel()": ({ task }, options) => task.cancel(options),
+  "cancel() without descendants": ({ task }, options) => task.cancel({ ...options, allDescendants: false }),
+  "cancelAll()": ({ type }, options) => type.cancelAll({ ...options, state: "failed" }),
+  "cancelAll() of all types": ({ q }, options) => q.tasks.cancelAll({ ...options, state: "failed" }),
+})) {
+  test(`only with keepSteps, ${call} refunds an order whose audit step followed its failure`, async () => {
+    const [{ q, start, run }, events] = [setUpHandler(), []];
+    const { task, type } = await start(async (_, { onCancel, step }) => {
+      onCancel("refund", () => void events.push("refund"));
+      await step("ship", broken).finally(() => step("audit", () => void events.push("audit")));
+    });
+    await assert.rejects(run(task.result()), /broken/);
+    await assert.rejects(run(task.cancel()), /use cancel\(\{ keepSteps: true \}\)/);
+    await assert.rejects(run(cancel({ q, task, type }, { keepSteps: "false" })), { code: "INVALID_ARGUMENT" });
+    await run(cancel({ q, task, type }, { keepSteps: false })).catch(({ code }) =>
+      assert.equal(code, "FAILED_PRECONDITION"),
+    );
+    assert.equal((await run(task.status())).state, "failed");
+    assert.equal(Number(await run(cancel({ q, task, type }, { keepSteps: true }))), 1);
+    await assert.rejects(run(task.result()), CANCELLED);
+    assert.deepEqual(events, ["audit", "refund"]);
+  });
+}
+
 test("an earlier failure with a fallback does not keep a failed task from being cancelled", async () => {
   const { start, run } = setUpHandler();
   const { task } = await start(async (_, { onCancel, step }) => {

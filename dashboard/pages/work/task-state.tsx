@@ -127,6 +127,15 @@ export function TaskActions({
           done={`Retried ${id}`}
         />
       )}
+      {state === "failed" && (
+        <Action
+          label="Keep steps and cancel"
+          danger
+          confirm={`Cancel task "${id}" and run its cleanup steps? Check first that they repeat nothing that a step has undone after the failure. A cancelled task cannot be retried.`}
+          run={() => change("cancel", true)}
+          done={`Requested cancellation of ${id}`}
+        />
+      )}
       <Action
         label="Remove"
         danger

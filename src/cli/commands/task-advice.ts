@@ -62,6 +62,8 @@ function wordsOf(remedy: Remedy): readonly [subcommand: string, ...flags: string
   switch (remedy.action) {
     case "keepSteps":
       return ["retry", "--keep-steps"];
+    case "cancelKeepingSteps":
+      return ["cancel", "--keep-steps"];
     case "retryFrom":
       return ["retry", ...(remedy.from ? fromOf(remedy.from) : ["--from STEP"])];
     case "rewind":

@@ -112,27 +112,30 @@ function addCancel(task: Command, terminal: Terminal): void {
     .argument("[id]", "task ID");
   command.option("--all", "every task that matches the filter");
   addFilter(command, REPAIRABLE, statesOption("only tasks in this state (default: blocked and waiting)", REPAIRABLE));
+  command.option("--keep-steps", "cancel a failed task and run its cleanup steps although steps followed its failure");
   setHelp(
     command,
     "Cancel a task. If it is running, its handler's AbortSignal is aborted; otherwise it is cancelled immediately, even if it has failed.",
     [
       "quorate task cancel resize 17",
+      "quorate task cancel order 17 --keep-steps",
       "quorate task cancel resize --all --prefix import-7/",
       "quorate task cancel resize --all --limit-key acme",
       "quorate task cancel --all --label customer=c42",
     ],
   );
-  addClientOptions(command).action((type: string | undefined, id: string | undefined) => {
+  addClientOptions(command).action((type: string | undefined, id: string | undefined, { keepSteps }: StepFlags) => {
     requireTypeOrOwner(command, type);
     const filter: CancelAllOptions = filterOf(id, command);
+    const keep = keepSteps && { keepSteps };
     return withTaskAdvice(terminal, command, async ({ q, print, call, format }) => {
       if (type !== undefined && id !== undefined) {
-        const isCancelled = await q.tasks.type(type).handle(id).cancel();
+        const isCancelled = await q.tasks.type(type).handle(id).cancel(keep);
         return print(resultOutput(type, id, isCancelled ? "cancelled" : "had ended before"));
       }
       const tasks = type === undefined ? q.tasks : q.tasks.type(type);
       const count = await changeSelected({ q, call, terminal, format }, command, type, "cancelled", (onProgress) =>
-        tasks.cancelAll({ ...filter, onProgress }),
+        tasks.cancelAll({ ...filter, ...keep, onProgress }),
       );
       print(countOutput(type, "cancelled", count));
     });

@@ -219,7 +219,7 @@ export const changeTask: Action<
     const handle = context.q.tasks.type(type).handle(id);
     return ifAsShown(task, context, async () => {
       if (operation === "retry") return await handle.retry({ ...call, keepSteps });
-      if (operation === "cancel") return await handle.cancel(call);
+      if (operation === "cancel") return await handle.cancel({ ...call, keepSteps });
       const isFinished = state === "done" || state === "failed" || state === "cancelled";
       return isFinished && (await handle.remove({ ...call, state }));
     });

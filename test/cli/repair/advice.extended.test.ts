@@ -197,6 +197,20 @@ test("the advice about a failed task, and about missing or ambiguous steps, work
   }
 });
 
+test("a refused cancellation advises --keep-steps, which --all and the dashboard also take", async () => {
+  const { failed } = shop("undone");
+  const handles = [await failed("1"), await failed("2"), await failed("3")];
+  const { stderr } = await task("cancel undone 1");
+  assert.doesNotMatch(stderr, JAVASCRIPT);
+  assert.equal(await follow(stderr), "1 cancelled\n");
+  const click = { type: "undone", id: "2", ...FAILED, operation: "cancel" };
+  await assert.rejects(member.call("changeTask", click), /use "Keep steps and cancel"/);
+  assert.equal(await member.call("changeTask", { ...click, keepSteps: true }), true);
+  assert.equal((await task("cancel undone --all --state failed")).stdout, "0 cancelled\n");
+  assert.equal((await task("cancel undone --all --state failed --keep-steps")).stdout, "1 cancelled\n");
+  for (const handle of handles) await assert.rejects(handle.result(), { code: "TASK_CANCELLED" });
+});
+
 test("the dashboard names buttons that it has", async () => {
   await shop("clicked").failed("1");
   const { code, message } = await member

@@ -55,14 +55,14 @@ export class AllTypes {
   }
 
   async cancelAll(options: CancelAllOptions): Promise<number> {
-    const checked = checkCancelAll(options, this.#now);
+    const { keepSteps = false, ...checked } = checkCancelAll(options, this.#now);
     const filter = filterOf(options);
     if (Object.keys(filter).length === 0) {
       throw invalidArgument(
         "tasks.cancelAll: without a filter it would cancel the tasks of all types: give labels or a state",
       );
     }
-    return await this.#sum(checked, (type, own) => type.cancelAll({ ...filter, ...own }));
+    return await this.#sum(checked, (type, own) => type.cancelAll({ ...filter, ...own, keepSteps }));
   }
 
   async purge(options: Partial<TaskPurgeOptions>): Promise<number> {

@@ -23,7 +23,7 @@ import { scanTasks } from "./admin/listing/list.ts";
 import { Matcher } from "./admin/listing/match.ts";
 import { scanRange } from "./admin/listing/record-scan.ts";
 import { sourcesOf } from "./admin/listing/sources.ts";
-import { cancelAllFailed, cancelAllWithDescendants } from "./admin/repair/cancel-descendants.ts";
+import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "./admin/repair/cancel-descendants.ts";
 import { type FailedTask, readFailedTasks } from "./admin/repair/failed-task.ts";
 import { warnIfRefused } from "./admin/repair/retried-children.ts";
 import { RETRY, resubmit, type TaskRetryOptions } from "./admin/repair/retry.ts";
@@ -38,6 +38,8 @@ import type { TaskTypeContext } from "./store/type-context.ts";
 export interface CancelAllOptions extends BulkOptions, Omit<TaskScanOptions, "state"> {
   /** Only tasks in these states; default: that of `stage`, or else `blocked` and `waiting`. */
   readonly state?: Exclude<TaskState, "done" | "cancelled"> | readonly Exclude<TaskState, "done" | "cancelled">[];
+  /** Also cancels the selected failed tasks in which steps followed the failure, as in `TaskHandle.cancel`. Default: false. */
+  readonly keepSteps?: boolean;
 }
 
 /** Options of `TaskType.purge`. */
@@ -72,13 +74,16 @@ type Apply = (
   ctx: OperationContext,
 ) => Promise<{ readonly changed: number }>;
 
-export function checkCancelAll(options: CancelAllOptions | undefined, now: number): Checked {
-  const spec = specFor("blocked", "waiting", "running", "failed");
+export function checkCancelAll(
+  options: CancelAllOptions | undefined,
+  now: number,
+): Checked & Pick<CancelAllOptions, "keepSteps"> {
+  const spec = { ...specFor("blocked", "waiting", "running", "failed"), keepSteps: CANCEL.keepSteps };
   return checkFilter("tasks.cancelAll", options, spec, now, ["blocked", "waiting"]);
 }
 
 export async function cancelAll(typeContext: TaskTypeContext, options?: CancelAllOptions): Promise<number> {
-  const checked = checkCancelAll(options, typeContext.store.clock.wallClock());
+  const { keepSteps, ...checked } = checkCancelAll(options, typeContext.store.clock.wallClock());
   // A task that runs or has steps may not finish at once, and a later page can find it again.
   const unfinished = new Set<string>();
   return await changeSelected(typeContext, checked, async (ids, select, ctx) => {
@@ -90,7 +95,9 @@ export async function cancelAll(typeContext: TaskTypeContext, options?: CancelAl
     };
     const { changed } = await cancelAllWithDescendants(typeContext, ids, isSelected, ctx, select);
     const includesFailed = checked.search.states.includes("failed");
-    return { changed: changed + (includesFailed ? await cancelAllFailed(typeContext, ids, ctx, select) : 0) };
+    return {
+      changed: changed + (includesFailed ? await cancelAllFailed(typeContext, ids, ctx, select, keepSteps) : 0),
+    };
   });
 }
 

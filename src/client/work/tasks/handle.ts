@@ -300,13 +300,17 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
    * descendants are cancelled too. A failed task runs its cleanup steps and is cancelled, so that no retry resumes it.
    * @returns false if the task is done or cancelled, or its cleanup has failed
    * @throws QuorateError `TASK_UNKNOWN`; `FAILED_PRECONDITION` if steps followed the failure of a failed task, because
-   * they may already have undone its work
+   * they may already have undone its work, unless `keepSteps` is set
    */
   async cancel(options?: TaskCancelOptions): Promise<boolean> {
-    const { allDescendants, ...call } = checkOptions("task.cancel", options, CANCEL);
+    const checked = checkOptions("task.cancel", options, CANCEL);
+    const { allDescendants, keepSteps, ...call } = checked;
     using ctx = clusterContext(this.#typeContext.store, call);
-    const cancel = allDescendants === false ? cancelUnlessDone : cancelWithDescendants;
-    return await this.#orFromInbox(ctx, () => cancel(this.#typeContext, this.id, ctx, allDescendants === true));
+    return await this.#orFromInbox(ctx, () =>
+      allDescendants === false
+        ? cancelUnlessDone(this.#typeContext, this.id, ctx, keepSteps)
+        : cancelWithDescendants(this.#typeContext, this.id, ctx, checked),
+    );
   }
 
   /**

@@ -109,6 +109,7 @@ function always(act: (operator: Operator) => unknown): Call {
 export const CALLS: Record<string, Call> = {
   "TaskHandle.cancel": on(OPEN, {}, (task) => task.cancel()),
   "TaskCancelOptions.allDescendants": on(STARTED, {}, (task) => task.cancel({ allDescendants: true })),
+  "TaskCancelOptions.keepSteps": on(FAILED, BROKEN, (task) => task.cancel({ keepSteps: true })),
   "TaskRetryOptions.keepSteps": on(FAILED, BROKEN, (task, operator) => retry(task, operator, { keepSteps: true })),
   "TaskHandle.retry": on({ state: "failed" }, BROKEN, retry),
   "TaskRetryOptions.from": on(FAILED, BROKEN, (task, operator) =>

@@ -12,7 +12,7 @@ export type Remedy = {
   /** Default: the type of the call that has failed. */
   readonly type?: string;
 } & (
-  | { readonly action: "retry" | "keepSteps" | "remove" | "cancel" }
+  | { readonly action: "retry" | "keepSteps" | "remove" | "cancel" | "cancelKeepingSteps" }
   /** Without `from`, the reader chooses the step. */
   | { readonly action: "retryFrom"; readonly from?: NamedStep }
   | { readonly action: "rewind"; readonly from: NamedStep }
@@ -33,6 +33,8 @@ export const AS_CODE: Wording = {
     switch (remedy.action) {
       case "keepSteps":
         return "retry({ keepSteps: true })";
+      case "cancelKeepingSteps":
+        return "cancel({ keepSteps: true })";
       case "retryFrom":
         return remedy.from ? `retry({ from: ${AS_CODE.selector(remedy.from)} })` : "retry({ from })";
       case "rewind":

@@ -30,11 +30,17 @@ export interface TaskCancelOptions extends CallOptions {
    * With true, it does so even if the task has succeeded, or has failed and refuses. With false, it cancels only the children of the current run.
    */
   readonly allDescendants?: boolean;
+  /**
+   * Cancels a failed task although steps followed its failure, and runs its cleanup steps. It confirms that those undo
+   * nothing twice, as after an audit step in `finally`. Default: false.
+   */
+  readonly keepSteps?: boolean;
 }
 
 export const CANCEL: Spec<TaskCancelOptions> = {
   ...is.CALL,
   allDescendants: is.boolean,
+  keepSteps: is.exactBoolean,
 };
 
 /** Each read holds all the steps of a task. */
@@ -47,12 +53,12 @@ export async function cancelWithDescendants(
   typeContext: TaskTypeContext,
   id: string,
   ctx: OperationContext,
-  evenIfDone: boolean,
+  { allDescendants: evenIfDone = false, keepSteps }: Pick<TaskCancelOptions, "allDescendants" | "keepSteps">,
 ): Promise<boolean> {
   const { store, type } = typeContext;
   try {
     const before = await readMarkers(typeContext, [id], ctx);
-    const isCancelled = await cancelUnlessDone(typeContext, id, ctx).catch(async (error: unknown) => {
+    const isCancelled = await cancelUnlessDone(typeContext, id, ctx, keepSteps).catch(async (error: unknown) => {
       if (evenIfDone && hasCode(error, "FAILED_PRECONDITION")) await cancelDescendants(typeContext, [id], before, ctx);
       throw error;
     });
@@ -100,6 +106,7 @@ export async function cancelAllFailed(
   ids: readonly string[],
   ctx: OperationContext,
   confirm: (task: StoredTask) => Promise<StoredTask | null>,
+  keepSteps = false,
 ): Promise<number> {
   const selected: StoredTask[] = [];
   for (const task of await readTasks(typeContext, ids, false, ctx)) {
@@ -111,7 +118,11 @@ export async function cancelAllFailed(
   const cancel = async (task: StoredTask): Promise<void> => {
     const markers = await readMarkers(typeContext, [task.id], ctx);
     parents.add(task.id);
-    if (!(await cancelFailed(typeContext, task, ctx).catch((error: unknown) => warnIfRefused(typeContext, error))))
+    if (
+      !(await cancelFailed(typeContext, task, ctx, keepSteps).catch((error: unknown) =>
+        warnIfRefused(typeContext, error),
+      ))
+    )
       return void parents.delete(task.id);
     for (const marker of markers) before.add(marker);
   };

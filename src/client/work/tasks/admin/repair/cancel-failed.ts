@@ -4,7 +4,7 @@
  */
 import type { QuorateError } from "../../../../../errors.ts";
 import { hasCode, type OperationContext } from "../../../../context/operation-context.ts";
-import { type Advice, refusal } from "../../format/advice.ts";
+import { type Advice, AS_CODE, refusal } from "../../format/advice.ts";
 import type { StoredTask } from "../../format/stage.ts";
 import { PATHS, type Step, type StepData, stepsIn } from "../../format/steps/step-format.ts";
 import { decodeHistory } from "../../format/task/format.ts";
@@ -23,6 +23,7 @@ export async function cancelUnlessDone(
   typeContext: TaskTypeContext,
   id: string,
   ctx: OperationContext,
+  keepSteps = false,
 ): Promise<boolean> {
   for (let triedAt = 0; ; ) {
     if (await cancelTask(typeContext, id, ctx)) return true;
@@ -30,25 +31,26 @@ export async function cancelUnlessDone(
     // A retry has come first.
     if (task?.record.state === "open") continue;
     if (task?.state !== "failed" || task.recordKv.modRevision === triedAt) return false;
-    if (await cancelFailed(typeContext, task, ctx)) return true;
+    if (await cancelFailed(typeContext, task, ctx, keepSteps)) return true;
     triedAt = task.recordKv.modRevision;
   }
 }
 
 /**
  * Returns false if the task has changed, is cancelled already, or lacks the input without which nothing can run it.
- * @throws QuorateError `FAILED_PRECONDITION` if steps have followed its failure
+ * @throws QuorateError `FAILED_PRECONDITION` if steps have followed its failure, unless `keepSteps` is set
  */
 export async function cancelFailed(
   typeContext: TaskTypeContext,
   stored: StoredTask,
   ctx: OperationContext,
+  keepSteps = false,
 ): Promise<boolean> {
   const { id } = stored;
   const history = decodeHistory(stored.history);
   const data = history.isCancelled === true ? null : await readArchive(typeContext, id, history, ctx);
   if (data === null) return false;
-  if (mayHaveCompensated(id, data)) throw cancellationRefused(id, data);
+  if (!keepSteps && mayHaveCompensated(id, data)) throw cancellationRefused(id, data);
   return await reopenCancelled(typeContext, { id, history, stored }, data, ctx.callOptions(), ctx);
 }
 
@@ -78,7 +80,9 @@ function cancellationRefused(id: string, data: StepData): QuorateError {
   const failed = followedFailure(stepsIn(data));
   const message: Advice = (say) =>
     `the task ${id} was not cancelled: steps followed the failure of ${failed ? JSON.stringify(failed.name) : "a step"}, ` +
-    "and may already have undone its work. Check its steps, undo what is left, " +
-    `and use ${say.remedy({ action: "remove", id })}. To stop its children first, use cancel({ allDescendants: true })`;
+    "and may already have undone its work. If its cleanup steps would undo nothing twice, " +
+    `use ${say.remedy({ action: "cancelKeepingSteps", id })}. Otherwise undo what is left, ` +
+    `and use ${say.remedy({ action: "remove", id })}` +
+    (say === AS_CODE ? ". To stop its children first, use cancel({ allDescendants: true })" : "");
   return refusal(message);
 }
