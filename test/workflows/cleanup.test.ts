@@ -99,3 +99,38 @@ test("a cancellation between two continuations still cleans up", async () => {
   await assert.rejects(run(task.result()), CANCELLED);
   assert.deepEqual(rounds, [1]);
 });
+
+const CHARGES = {
+  "returns during the wait": { charge: (pause) => pause(3_000, "ch_1"), refund: "ch_1" },
+  "returns at its signal": {
+    charge: (_, signal) => new Promise((resolve) => signal.addEventListener("abort", () => resolve("ch_1"))),
+    refund: "ch_1",
+  },
+  "returns a large result": { charge: (pause) => pause(3_000, "ch_1".padEnd(2_000_000)), refund: "ch_1" },
+  "is aborted": {
+    charge: (_, signal) => new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason))),
+    refund: "nothing",
+  },
+  "outlasts the wait": { charge: (pause) => pause(40_000, "ch_1"), refund: "nothing" },
+};
+
+for (const [form, { charge, refund }] of Object.entries(CHARGES)) {
+  for (const recordStart of [true, false]) {
+    test(`the cleanup of a cancelled step that ${form} sees ${refund}, with recordStart ${recordStart}`, async () => {
+      const { start, run, world, pause, name, assertClean, warnings } = setUpHandler();
+      const events = [];
+      const { task } = await start(async (_, { step, onCancel }) => {
+        let charged = "nothing";
+        onCancel("refund", () => events.push(`refund ${charged.trim()}`));
+        charged = await step("charge", ({ signal }) => (events.push("charge"), charge(pause, signal)), { recordStart });
+        await step("ship", () => events.push("ship"));
+      });
+      await world.advance(1_000);
+      await run(task.cancel());
+      await assert.rejects(run(task.result()), CANCELLED);
+      await world.advance(60_000);
+      assert.deepEqual([events, warnings()], [["charge", `refund ${refund}`], []]);
+      await assertClean(name);
+    });
+  }
+}

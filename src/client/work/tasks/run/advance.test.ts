@@ -109,7 +109,11 @@ const TABLE = {
   idle: { "leaving finishingLeaving": "handOver" },
   stepsFinished: { finishing: "stage=returned", finishingLeaving: "handOver" },
   timeout: aborts("abort", `${HELD} ${SETTLING}`),
-  cancel: aborts("cancel", `new running leaving ${SETTLING}`),
+  cancel: {
+    ...aborts("cancel", "closing ended"),
+    "new running leaving thrown finishing finishingLeaving returned failing":
+      "abort=cancel keepsResults=true stop reject stopTimers",
+  },
   drain: aborts("drainTimeout", HELD),
   drainWithSteps: aborts("drainTimeout", `${HELD} ${SETTLING}`),
   drainToFinish: EVICTED,
@@ -179,6 +183,7 @@ test("every sequence of events keeps the invariants", () => {
       assert.ok(!isCached(state) || (abort.event === "suspend" && ending === null && !isHandingOver), at);
       assert.ok(isHandingOver || !before.isHandingOver, at);
       assert.ok(!isHandingOver || !commands.some(({ commits }) => commits), at);
+      assert.ok(!state.keepsResults || abort.event === "cancel", at);
       reached.set(JSON.stringify(state), state);
     }
   }

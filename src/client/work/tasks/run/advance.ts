@@ -118,7 +118,8 @@ function onAbort(state: RunState, { abort, facts, mayBeCached }: RunEvent & { ty
   if (advanceAttempt(phaseOf(state), abort.event, facts) === null) return null;
   const rest = [{ type: "reject", thrown: abort.reason }, { type: "stopTimers" }] as const;
   const isAtRest = mayBeCached && state.stage === "running" && state.ending === null && !state.isHandingOver;
-  if (abort.event !== "suspend" || !isAtRest) return to({ ...state, abort }, { type: "stop" }, ...rest);
+  const keepsResults = abort.event === "cancel" && !isClosed(state);
+  if (abort.event !== "suspend" || !isAtRest) return to({ ...state, abort, keepsResults }, { type: "stop" }, ...rest);
   return to({ ...state, stage: "caching", abort }, { type: "cache", suspension: abort.suspension }, ...rest);
 }
 

@@ -26,9 +26,9 @@ export type Stage =
   | "caching"
   /** The task is suspended, but the handler has not been told. The run holds nothing in the store, and writes nothing. */
   | "cached"
-  /** No step starts or stores an outcome. Writes may be in flight, and log lines are still stored. */
+  /** No step starts, or stores an outcome without `keepsResults`. Writes may be in flight, and log lines are still stored. */
   | "closing"
-  /** Nothing is stored any more. A handler that ignores its signal may still be running. */
+  /** Nothing else is stored any more. A handler that ignores its signal may still be running. */
   | "ended";
 
 /** What has ended a run from outside its handler. `reason` is what the handler's signal is aborted with. */
@@ -73,9 +73,22 @@ export interface RunState {
    * Invariant: it is never cleared, and such a run neither commits its handler's result nor is cached.
    */
   readonly isHandingOver: boolean;
+  /**
+   * Whether a cancellation has closed the run, so that a step whose function still returns stores its result for its
+   * cleanup. The handler does not get it.
+   * Invariant: it is set only together with an abort by `cancel`. It ends with the claim.
+   */
+  readonly keepsResults: boolean;
 }
 
-export const NEW_RUN: RunState = { stage: "new", isCleanup: false, ending: null, abort: null, isHandingOver: false };
+export const NEW_RUN: RunState = {
+  stage: "new",
+  isCleanup: false,
+  ending: null,
+  abort: null,
+  isHandingOver: false,
+  keepsResults: false,
+};
 
 /** Whether the handler, or its cleanup, is still making calls that start steps. */
 export function isActive({ stage }: RunState): boolean {
@@ -91,7 +104,7 @@ export function isCached({ stage }: RunState): boolean {
   return stage === "caching" || stage === "cached";
 }
 
-/** Whether no step can store an outcome any more. */
+/** Whether the run has ended for its steps. */
 export function isClosed({ stage }: RunState): boolean {
   return stage === "closing" || stage === "ended";
 }

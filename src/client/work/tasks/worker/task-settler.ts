@@ -200,11 +200,15 @@ export class TaskSettler {
     task.isCancelled = true;
     if (!task.hasCleanups) return await this.finish(task, { state: "cancelled" });
     const { delivery } = task;
-    const running = Promise.all(Array.from(attempt?.steps?.functions.running.values() ?? []));
-    await endsWithin(this.#parts.typeContext.store.clock, running, {
-      timeoutMs: ABORTED_STEPS_MS,
-      signal: delivery.signal,
-    });
+    const { clock } = this.#parts.typeContext.store;
+    const steps = attempt?.steps;
+    if (steps) {
+      const running = Promise.all(steps.functions.running.values());
+      await endsWithin(clock, running, { timeoutMs: ABORTED_STEPS_MS, signal: delivery.signal });
+      // The write of a result begins in the event-loop iteration in which its function has returned.
+      await new Promise<void>((resolve) => clock.soon(resolve));
+      await steps.parts.log.flush();
+    }
     if (delivery.held) await task.handBack();
   }
 

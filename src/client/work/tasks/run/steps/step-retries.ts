@@ -52,6 +52,7 @@ export interface AttemptRunner extends Pick<StepCalls, "parts" | "isClosed" | "f
   readonly tracer: StepTracer | null;
   readonly mayStart: boolean;
   leavesToNextWorker(): boolean;
+  finishFunction: StepCalls["finish"];
 }
 
 function backoffOf(runner: AttemptRunner, { promise }: Call, delayMs: number, isRefused = false): Backoff | undefined {
@@ -103,7 +104,7 @@ export async function runAttempts(
       throw error;
     });
     activity.onFunctionEnded(started, !("thrown" in outcome));
-    if (!("thrown" in outcome)) return await scheduler.admit(() => runner.finish(step, call, outcome));
+    if (!("thrown" in outcome)) return await scheduler.admit(() => runner.finishFunction(step, call, outcome));
     const refusal = refusalIn(outcome.thrown);
     const thrown = unavailableIn(outcome.thrown) ?? outcome.thrown;
     const snoozeMs = refusal === undefined ? snoozeDelayOf(thrown) : undefined;

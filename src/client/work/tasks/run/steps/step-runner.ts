@@ -492,6 +492,15 @@ export class StepRunner implements StepCalls {
     this.scheduler.addWait({ step, call, end: (ending) => this.finish(step, call, ending) });
   }
 
+  /** Stores what the function of a step has returned. */
+  finishFunction(step: Step, call: Call, finish: Finish): void {
+    const { delivery, log } = this.parts;
+    const isForCleanup = this.host.runState.keepsResults && delivery.held && log.data.has(PATHS.cleanups);
+    if (this.isClosed && !isForCleanup) return;
+    this.host.heartbeat();
+    this.results.finish(step, call, finish, null);
+  }
+
   finish(step: Step, call: Call, finish: Finish): void {
     if (this.isClosed) return;
     const { message, value, error } = finish.fields;
