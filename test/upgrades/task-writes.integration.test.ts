@@ -135,6 +135,8 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
     checkout ??= checkOut(LATEST, ["src", "package.json"]);
     const released = await writesOf(checkout, scenario);
     assert.ok(released.length >= 10);
-    assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), released);
+    // The release neither stores nor reads the due time of a task that has failed with its dependency.
+    const expected = released.map((writes) => writes.map((op) => op.replace('"blocked":true', '$&,"dueMs":0')));
+    assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), expected);
   });
 }

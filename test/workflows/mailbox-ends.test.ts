@@ -70,25 +70,6 @@ for (const name of ["plain", "steps", "cancelled"]) {
   });
 }
 
-test("retrying a child warns if its parent has its failure, or is done", async (t) => {
-  const warnings = warningsOf(t, "QUORATE_PARENT_MOVED_ON");
-  const { world, q, run } = setUp();
-  const child = q.tasks.type("child", { attempts: 1 });
-  child.work(() => Promise.reject(new Error("no"))).on("failed", () => undefined);
-  const parent = q.tasks.define("parent", async (_, task) => {
-    await task.call("a:b", child, null).catch(() => task.receive("end"));
-  });
-  parent.start();
-  const handle = await run(parent.submit(null));
-  await world.advance(2_000);
-  assert.equal(await run(child.retryFailed()), 1);
-  assert.match(warnings(), /already has its failure.*retry\(\) the parent/);
-  await run(handle.send("end"));
-  await world.advance(2_000);
-  assert.equal(await run(child.retryFailed()), 1);
-  assert.match(warnings(), /its parent is done/);
-});
-
 test("a task that is cancelled before it starts lists its messages", async () => {
   const { q, run, assertClean } = setUp();
   const handle = await run(q.tasks.type("unserved").submit(null));

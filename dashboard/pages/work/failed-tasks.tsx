@@ -22,7 +22,7 @@ export function FailedTaskActions({ type }: { type: string }): ReactNode {
   const retry = async (keepSteps: boolean): Promise<Change<number>> => {
     const { input, tasks, describe } = await countFailed(type);
     return {
-      confirm: `Run ${tasks} again? ${keepSteps ? KEEP_STEPS : "Those that refuse a plain retry stay failed."}`,
+      confirm: `Run ${tasks} again? ${keepSteps ? KEEP_STEPS : "Those that refuse a plain retry stay failed."} Children whose parents have moved on are skipped.`,
       run: () => post("retryFailedTasks", { ...input, keepSteps }),
       done: (changed) => `Retried ${describe(changed)}`,
     };

@@ -33,6 +33,7 @@ interface RemoveFlags {
 interface StepFlags extends StepChoice {
   readonly from?: string;
   readonly keepSteps?: true;
+  readonly includeAbandoned?: true;
 }
 
 const ANY_TYPE = "task type (default with --label or --limit-key: all types)";
@@ -208,13 +209,16 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
       const filter = filterOf(id, command);
       const from = stepOf(command, id, flags);
       const keep = flags.keepSteps && { keepSteps: true };
+      const abandoned = flags.includeAbandoned && { includeAbandoned: true };
+      if (abandoned && id !== undefined)
+        throw usageError("--include-abandoned needs --all: omit it, because a task that is named is never skipped");
       const only = flags.ifFailed === true ? ({ state: "failed" } as const) : undefined;
       return withTaskAdvice(terminal, command, async ({ q, print, call, format }) => {
         const tasks = q.tasks.type(type);
         const count =
           id === undefined
             ? await changeSelected({ q, call, terminal, format }, command, type, done, (onProgress) =>
-                tasks[`${action}Failed`]({ ...filter, ...keep, onProgress }),
+                tasks[`${action}Failed`]({ ...filter, ...keep, ...abandoned, onProgress }),
               )
             : Number(await tasks.handle(id)[action]({ ...call, ...from, ...keep, ...only }));
         if (id !== undefined && count === 0) {
@@ -234,6 +238,10 @@ function addStepOptions(command: Command): void {
   );
   addStepChoice(command, "1");
   command.option("--keep-steps", "confirm that the steps after the failure have undone nothing, and keep them");
+  command.option(
+    "--include-abandoned",
+    "with --all, also retry children whose parents have moved on or were cancelled",
+  );
 }
 
 function stepOf(

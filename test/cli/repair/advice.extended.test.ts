@@ -260,3 +260,20 @@ test("the log names buttons for the dashboard's bulk refusals, and calls for the
   }
   assert.match(refusal("called"), /retry\(\{ keepSteps: true \}\)/);
 });
+
+test("retry --all skips the children of a parent that has moved on, and both of its remedies work", async () => {
+  let charges = 0;
+  const child = member.q.tasks.define("replaced", () => assert.ok(++charges > 2), OPTIONS);
+  const parent = member.q.tasks.define("replacing", async (_, { call }) => {
+    await Promise.allSettled([call("a", child, null), call("b", child, null)]);
+  });
+  for (const type of [child, parent]) type.start().on("failed", () => undefined);
+  await (await parent.submit(null)).result();
+  assert.equal(await member.call("retryFailedTasks", { type: "replaced", ...NOW }), 0);
+  assert.match(warnings.at(-1), /2 failed children were not retried.*use "Retry" on the page of the task/);
+  const { stdout, stderr } = await task("retry replaced --all");
+  assert.match(stdout, /0 retried/);
+  assert.match(await follow(stderr || warnings.at(-1)), /1 retried/);
+  assert.match((await task("retry replaced --all --include-abandoned")).stdout, /1 retried/);
+  assert.match((await task("retry replaced 1 --include-abandoned")).stderr, /needs --all/);
+});

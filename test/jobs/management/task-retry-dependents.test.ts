@@ -110,3 +110,30 @@ scenario(
     assert.deepEqual(await report.result(LIMIT), ["unknown"]);
   },
 );
+
+for (const [name, key] of [
+  ["a dependent task", undefined],
+  ["a dependent task with a key", "k"],
+]) {
+  scenario(`${name} keeps its due time over two retries`, async ({ type, repair, sleep }) => {
+    const first = await type.submit(1);
+    const second = await type.submit(1, { after: [first], delayMs: 100_000, ...(key && { key }) });
+    await assert.rejects(second.result(LIMIT), FAILED);
+    assert.equal(await type.retryFailed(), 2);
+    await assert.rejects(second.result(LIMIT), FAILED);
+    repair();
+    assert.equal(await type.retryFailed(), 2);
+    await sleep(90_000);
+    assert.equal((await second.status()).stage, "delayed");
+    assert.deepEqual(await second.result(LIMIT), ["done"]);
+  });
+}
+
+scenario("a retried task starts at once if its due time has passed", async ({ type, repair, sleep }) => {
+  const first = await type.submit(1);
+  const second = await type.submit(1, { after: [first], delayMs: 100_000 });
+  await sleep(101_000);
+  repair();
+  assert.equal(await type.retryFailed(), 2);
+  assert.deepEqual(await second.result(LIMIT), ["done"]);
+});

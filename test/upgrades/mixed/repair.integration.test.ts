@@ -57,3 +57,22 @@ test(`a worker of ${LATEST} runs a failed task after its rewind, and keeps the t
   assert.equal(await run(handle.send("approval", "new").then(() => handle.result())), "paid");
   assert.equal((await run(handle.status({ details: true }))).rewinds.length, 1);
 });
+
+for (const released of ["parent", "child", "neither"]) {
+  test(`a spawned child is skipped only if it has lost its mark, with ${released} on ${LATEST}`, { skip }, async () => {
+    const { world, q, old, run } = await withReleased();
+    const tasksOf = (name) => (released === name ? old : q).tasks;
+    tasksOf("child")
+      .define("child", () => assert.fail("down"), { attempts: 1 })
+      .start()
+      .on("failed", () => undefined);
+    const spawn = async (_, task) => (await task.spawn("c", tasksOf("parent").type("child"), null)).id;
+    tasksOf("parent").define("parent", spawn).start();
+    const parent = await run(q.tasks.type("parent").submit(null));
+    const id = await run(parent.result());
+    await world.advance(2_000);
+    const status = await run(old.tasks.type("child").handle(id).status({ details: true }));
+    assert.deepEqual([status.state, status.parent], ["failed", { type: "parent", id: parent.id }]);
+    assert.equal(await run(q.tasks.type("child").retryFailed()), released === "neither" ? 1 : 0);
+  });
+}

@@ -23,6 +23,7 @@ import { scanTasks } from "./admin/listing/list.ts";
 import { Matcher } from "./admin/listing/match.ts";
 import { scanRange } from "./admin/listing/record-scan.ts";
 import { sourcesOf } from "./admin/listing/sources.ts";
+import { AbandonedChildren } from "./admin/repair/abandoned-children.ts";
 import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "./admin/repair/cancel-descendants.ts";
 import { type FailedTask, readFailedTasks } from "./admin/repair/failed-task.ts";
 import { warnIfRefused } from "./admin/repair/retried-children.ts";
@@ -55,7 +56,13 @@ export interface FailedTasksOptions extends CallOptions, TaskScanOptions {
 }
 
 /** Options of `TaskType.retryFailed`. */
-export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOptions, "keepSteps"> {}
+export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOptions, "keepSteps"> {
+  /**
+   * Also retries the children that are otherwise skipped: those of a cancelled parent, and those of `call` whose parent
+   * has moved on or expired. Their parents do not get the new results. Default: false.
+   */
+  readonly includeAbandoned?: boolean;
+}
 
 function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
   const stages = Object.keys(STATE_OF).filter((stage) => states.includes(STATE_OF[stage as TaskStage]));
@@ -271,22 +278,26 @@ export async function retryFailed(
   say?: Wording,
   only: Condition = () => true,
 ): Promise<number> {
-  const spec = { ...specFor("failed"), keepSteps: RETRY.keepSteps };
+  const spec = { ...specFor("failed"), keepSteps: RETRY.keepSteps, includeAbandoned: is.exactBoolean };
   const {
     search,
     limit = Number.POSITIVE_INFINITY,
     onProgress,
     keepSteps,
+    includeAbandoned = false,
     ...call
   } = checkFilter("tasks.retryFailed", options, spec, typeContext.store.clock.wallClock(), ["failed"]);
   using ctx = new OperationContext(typeContext.store.clock, call);
   const matcher = new Matcher(typeContext, search, ctx);
   const readSelected = (ids: readonly string[]): Promise<FailedTask[]> =>
     readFailedTasks(typeContext, ids, async (task) => only(task) && (await matcher.confirm(task)) !== null, ctx);
-  const retry = (task: FailedTask): Promise<boolean> =>
-    resubmit(typeContext, task, call, ctx, { keepSteps }).catch((error: unknown) =>
+  using abandoned = new AbandonedChildren(typeContext, say);
+  const retry = async (task: FailedTask): Promise<boolean> => {
+    if (!includeAbandoned && (await abandoned.skips(task, ctx))) return false;
+    return await resubmit(typeContext, task, call, ctx, { keepSteps }).catch((error: unknown) =>
       warnIfRefused(typeContext, error, say),
     );
+  };
   const dependents = new Set<string>();
   let [examined, retried] = [0, 0];
   for await (const page of limit > 0 ? pages(typeContext, search, ctx) : []) {

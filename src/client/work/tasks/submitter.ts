@@ -30,7 +30,7 @@ import { locationOf, TASK_HEADER } from "./format/task/format.ts";
 import { encodeLimitKey } from "./format/task/keys.ts";
 import { isEmpty } from "./format/task/labels.ts";
 import type { TaskMessages } from "./format/task/message-types.ts";
-import type { Job, TaskReference } from "./format/task/record.ts";
+import type { ChildOrigin, Job } from "./format/task/record.ts";
 import { TaskHandle } from "./handle.ts";
 import type { DirectWait } from "./store/direct-waits.ts";
 import {
@@ -140,12 +140,12 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     return task;
   }
 
-  /** Submits a task whose outcome is reported to `parent`. Returns false if its ID is in use or a comparison failed. */
-  async submitChild(input: In, options: SubmitOptions, parent: TaskReference, extraOps: ExtraOps): Promise<boolean> {
+  /** Submits a task whose outcome is reported to its parent. Returns false if its ID is in use or a comparison failed. */
+  async submitChild(input: In, options: SubmitOptions, origin: ChildOrigin, extraOps: ExtraOps): Promise<boolean> {
     options = withDelay("task.call", options, this.#now);
     const stored = await this.storeInput(input, "task.call");
     await this.checkKeys(options, {});
-    const { duplicate } = await this.#submit(stored, options, extraOps, { parent });
+    const { duplicate } = await this.#submit(stored, options, extraOps, origin);
     void this.settingsCheck?.afterSubmit();
     return !duplicate;
   }
@@ -253,7 +253,7 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     input: unknown,
     options: SubmitOptions,
     extraOps: CommitWith,
-    origin: Pick<Job, "trace" | "parent"> = {},
+    origin: ChildOrigin & Pick<Job, "trace"> = {},
   ): Promise<TaskHandle<Out, In, Messages>> {
     if (needsSendSpan(this.#destination)) {
       return await traceSend(this.#destination, {}, ({ headers }) =>
@@ -346,7 +346,8 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
       return direct === undefined ? ops : { ...ops, onWritten: (revision) => void (direct.submittedAt = revision) };
     };
     try {
-      const limits = sendOptions(this.#typeContext, job, options, isInputStored);
+      let limits = sendOptions(this.#typeContext, job, options, isInputStored);
+      if (submitting.dueMs !== undefined) limits = { ...limits, dueMs: submitting.dueMs };
       const sending = this.#queue.sendWith(
         job,
         submitting.isCancelled ? { ...limits, ignoresMaxLength: true } : limits,
@@ -378,7 +379,7 @@ function jobOf(
   input: unknown,
   options: SubmitOptions,
   typeOptions: AnyTaskOptions,
-  { trace, parent, scheduledAt }: Pick<Job, "trace" | "parent" | "scheduledAt"> = {},
+  { trace, parent, isSpawned, scheduledAt }: ChildOrigin & Pick<Job, "trace" | "scheduledAt"> = {},
 ): Job {
   const { queueMs, key, after = [] } = options;
   // A task that must not be repeated keeps that limit, whatever its workers have.
@@ -396,6 +397,7 @@ function jobOf(
     trace,
     joins: after.length > 0 ? true : undefined,
     parent,
+    isSpawned,
     scheduledAt,
   };
 }

@@ -217,7 +217,7 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
   get childType(): ChildType {
     return {
       typeContext: this.#typeContext,
-      submit: (input, options, parent, extraOps) => this.#submitter.submitChild(input as In, options, parent, extraOps),
+      submit: (input, options, origin, extraOps) => this.#submitter.submitChild(input as In, options, origin, extraOps),
     };
   }
 
@@ -373,8 +373,8 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
   }
 
   /**
-   * Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. Not atomic. Unknown
-   * options are rejected.
+   * Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. It skips children
+   * whose parents have moved on; see `includeAbandoned`. Not atomic. Unknown options are rejected.
    */
   retryFailed(options?: RetryFailedOptions): Promise<number> {
     return retryFailed(this.#typeContext, options);

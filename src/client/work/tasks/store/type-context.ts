@@ -55,6 +55,8 @@ export interface Submitting {
   readonly deadline?: Deadline | undefined;
   /** See `Submission`. */
   readonly isCancelled?: boolean | undefined;
+  /** The due time that a retried task keeps, in Unix milliseconds. */
+  readonly dueMs?: number | undefined;
   readonly extraOps: ExtraOps & {
     /** The encryption mark does not refuse an input that the store already has, such as a schedule's. */
     readonly isInputStored?: true;

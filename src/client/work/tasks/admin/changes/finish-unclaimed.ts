@@ -35,7 +35,7 @@ export async function finishUnclaimed(
   const history: History = {
     ...read,
     key: read.key ?? open.key,
-    ...(isFailed && task.position !== "held" ? { blocked: true } : { parent }),
+    ...(isFailed && task.position !== "held" ? { blocked: true, dueMs: open.dueMs } : { parent }),
   };
   const type = task.position === "held" || (isFailed && read.input === undefined) ? "unreadable" : "finish";
   const change = changeOf(typeContext, task, { type, record, history, lease, archive, parent });

@@ -12,7 +12,6 @@ import { encodeJson, type Job, type TaskReference } from "../../format/task/reco
 import { readInput } from "../../store/history.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { cancelChildren, completeRequested } from "../changes/cancel.ts";
-import { checkParent } from "../changes/parent-check.ts";
 import { type FailedTask, readFailed } from "./failed-task.ts";
 import { restoreSteps } from "./restore.ts";
 import { prepareCleanup } from "./retry-plan.ts";
@@ -68,6 +67,7 @@ export async function reopen(
     trace,
     joins,
     parent,
+    isSpawned: history.isSpawned,
     run,
     scheduledAt,
     hasSteps,
@@ -75,23 +75,18 @@ export async function reopen(
   // Require the dependencies to succeed only if one of them caused this task's failure. Otherwise they were already
   // satisfied, and they may have expired or been retried since.
   const join = blocked && !isCancelled ? "all" : "settled";
-  const warn =
-    parent === undefined || parentClaim !== undefined || isCancelled
-      ? null
-      : await checkParent(typeContext, id, parent, ctx);
   const enqueue = async ({ compare, success }: Required<Pick<ExtraOps, "compare" | "success">>): Promise<boolean> => {
     // If the caller gave no timeout, pass its options unchanged. `ctx.callOptions()` would add a signal, which makes the
     // sender wait on a full queue instead of failing with `QUEUE_FULL`.
     const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
     const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
     const fence = parentClaim === undefined ? [] : [parentClaim.condition];
-    const isRetried = await typeContext.enqueue(job, options, {
+    return await typeContext.enqueue(job, options, {
       task: stored,
       isCancelled,
+      dueMs: isCancelled ? undefined : history.dueMs,
       extraOps: { compare: [...compare, ...fence], success },
     });
-    if (isRetried) warn?.();
-    return isRetried;
   };
   if (data.size === 0) return await enqueue({ compare: [], success: [] });
   const plan = encodeJson([modRevision, name]);

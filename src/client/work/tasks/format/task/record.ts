@@ -77,6 +77,8 @@ export interface Job {
   readonly trace?: Carrier | undefined;
   /** The task that has called this one, and gets its outcome. */
   readonly parent?: TaskReference | undefined;
+  /** Set for a child of `spawn`. 0.11 neither stores nor retains it, and a child without it counts as one of `call`. */
+  readonly isSpawned?: true | undefined;
   /** After a retry or a continuation: what the keys of the steps are derived from, in place of the message ID. */
   readonly run?: string | undefined;
   /** When the occurrence of its schedule was due or was triggered, in Unix milliseconds. */
@@ -84,6 +86,9 @@ export interface Job {
   /** Set if a retry has restored steps or messages. */
   readonly hasSteps?: true | undefined;
 }
+
+/** What ties a child to its parent. */
+export type ChildOrigin = Pick<Job, "parent" | "isSpawned">;
 
 /**
  * The data retained for inspecting and retrying a task; see `../endings.ts`. A legacy record has none.
@@ -100,6 +105,8 @@ export interface History {
   readonly after?: readonly { readonly type: string; readonly id: string }[] | undefined;
   /** Set if the task failed because of a dependency. */
   readonly blocked?: true;
+  /** When such a task was due, in Unix milliseconds. A retry keeps that time. */
+  readonly dueMs?: number | undefined;
   /** Set if the task failed after its cancellation. A retry only completes that. */
   readonly isCancelled?: true | undefined;
   readonly priority?: number;
@@ -109,6 +116,8 @@ export interface History {
   /** Retained for failed tasks, so that a retry continues the trace. */
   readonly trace?: Carrier | undefined;
   readonly parent?: TaskReference | undefined;
+  /** See `Job`. */
+  readonly isSpawned?: true | undefined;
   /** Retained for failed tasks; see `Job`. */
   readonly run?: string | undefined;
   /** See `Job`. */
@@ -251,7 +260,7 @@ export function fittingPrefix(messages: readonly KeyValue[]): readonly KeyValue[
 
 /** The part of a history that comes from the task's message. */
 export function historyOfJob(job: Job, submittedAt: number, priority: number): History {
-  const { key, labels, attempts, trace, parent, run, scheduledAt } = job;
+  const { key, labels, attempts, trace, parent, isSpawned, run, scheduledAt } = job;
   const input = job.input === undefined ? "" : storedText(job.input);
-  return { input, submittedAt, priority, key, labels, attempts, trace, parent, run, scheduledAt };
+  return { input, submittedAt, priority, key, labels, attempts, trace, parent, isSpawned, run, scheduledAt };
 }

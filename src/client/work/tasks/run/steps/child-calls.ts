@@ -42,14 +42,15 @@ export function callChild(
   { name, type: given, input, options: unchecked }: ChildArguments,
   onSubmitted?: (child: TaskReference | undefined) => void,
 ): Promise<unknown> {
-  const method = onSubmitted === undefined ? "call" : "spawn";
+  const isSpawned = onSubmitted !== undefined;
+  const method = isSpawned ? "spawn" : "call";
   let type: ChildType;
   let options: ChildOptions | undefined;
   const start = async (step: Step, call: Call): Promise<void> => {
     const { heldKey, typeContext } = runner.parts;
     if (heldKey !== undefined && options?.key === heldKey && type.typeContext.type === typeContext.type)
       warnChildNeedsSlot(typeContext, name);
-    const starting = startChild(runner.parts, step, { type, input, options: options ?? {} });
+    const starting = startChild(runner.parts, step, { type, input, options: options ?? {}, isSpawned });
     runner.trackSubmission(starting);
     // A cached run retains its open calls, and their inputs do not count toward its size.
     input = undefined;

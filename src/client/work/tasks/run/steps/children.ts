@@ -9,7 +9,13 @@ import { retryTask } from "../../admin/repair/retry.ts";
 import { childRefused, runRefused } from "../../format/ambiguity.ts";
 import { childOutcome, notStoredError } from "../../format/child-outcome.ts";
 import { idempotencyKey, PATHS, type Step } from "../../format/steps/step-format.ts";
-import { encodeJson, type FinishedRecord, type Job, type TaskReference } from "../../format/task/record.ts";
+import {
+  type ChildOrigin,
+  encodeJson,
+  type FinishedRecord,
+  type Job,
+  type TaskReference,
+} from "../../format/task/record.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { SUBMIT, type SubmitOptions } from "../../store/options/options.ts";
 import { readResult } from "../../store/outcome.ts";
@@ -27,7 +33,7 @@ export const CHILD: Spec<ChildOptions> = { attempts, priority, delayMs, runAt, a
 export interface ChildType {
   readonly typeContext: TaskTypeContext;
   /** Returns false if a comparison failed. */
-  submit(input: unknown, options: SubmitOptions, parent: TaskReference, extraOps: ExtraOps): Promise<boolean>;
+  submit(input: unknown, options: SubmitOptions, origin: ChildOrigin, extraOps: ExtraOps): Promise<boolean>;
 }
 
 interface Parent {
@@ -40,6 +46,7 @@ interface Submission {
   readonly type: ChildType;
   readonly input: unknown;
   readonly options: ChildOptions;
+  readonly isSpawned: boolean;
 }
 
 /** A call whose child exists. `ending` is set if the child has finished without reporting it. */
@@ -118,14 +125,18 @@ function failedWith(step: Step, { id }: TaskReference, record: FinishedRecord | 
 }
 
 /** The step and the child are written in one transaction, under the parent's claim. */
-async function submit(parent: Parent, started: Step, { type, input, options }: Submission): Promise<Started> {
+async function submit(
+  parent: Parent,
+  started: Step,
+  { type, input, options, isSpawned }: Submission,
+): Promise<Started> {
   const { typeContext, delivery, log } = parent;
   const child = { type: type.typeContext.type, id: idempotencyKey(started) };
   const step = { ...started, child };
-  const reference = { type: typeContext.type, id: delivery.value.id };
+  const origin = { parent: { type: typeContext.type, id: delivery.value.id }, isSpawned: isSpawned || undefined };
   const inherited = labels({ ...delivery.value.labels, ...options.labels }, "task.call", "labels, with the parent's,");
   const isWritten = await log.writeWith(step, (put) =>
-    type.submit(input, { ...options, labels: inherited, id: child.id }, reference, {
+    type.submit(input, { ...options, labels: inherited, id: child.id }, origin, {
       compare: [delivery.condition],
       success: [put],
     }),
