@@ -309,8 +309,8 @@ export type { TaskRetryOptions } from "./client/work/tasks/admin/repair/retry.ts
 export type { TaskRewindOptions, TaskRewindResult } from "./client/work/tasks/admin/repair/rewind.ts";
 export type { StepSelector } from "./client/work/tasks/admin/repair/step-selector.ts";
 export type { PauseKeyOptions } from "./client/work/tasks/all-types.ts";
+export type { CancelAllOptions } from "./client/work/tasks/bulk-cancel.ts";
 export type {
-  CancelAllOptions,
   FailedTasksOptions,
   RetryFailedOptions,
   TaskPurgeOptions,

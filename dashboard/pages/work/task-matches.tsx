@@ -5,6 +5,7 @@ import type { FilterFields } from "../../../src/dashboard/routes/task-filter.ts"
 import type { BulkOperation, Matches } from "../../../src/dashboard/routes/task-matches.ts";
 import { type Loose, messageOf, refresh } from "../../api.ts";
 import { Action, formatCount, get, Notice, send } from "../../components/index.ts";
+import { inCancelOrder } from "./cancel-order.ts";
 import { KEEP_STEPS } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
 import { applyTypedSearch } from "./task-search.tsx";
@@ -170,7 +171,7 @@ function Count({
               label={label}
               danger={each.operation === "cancel" || each.operation === "remove"}
               confirm={`${label} of the type "${filter.type}"? ${each.note}`}
-              run={() => change(each, tasks)}
+              run={() => change(each, each.operation === "cancel" ? inCancelOrder(tasks) : tasks)}
             />
           )
         );

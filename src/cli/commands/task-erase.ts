@@ -1,8 +1,13 @@
 /** Implements `quorate task erase`, which cancels the tasks with some labels, waits for them to end, and deletes them. */
 import { setTimeout as sleep } from "node:timers/promises";
 import type { Command } from "commander";
-import { rangeRequest } from "../../client/kv/requests.ts";
+import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
+import { readKeys } from "../../client/kv/multi-read.ts";
+import { PATHS } from "../../client/work/tasks/format/steps/step-format.ts";
+import { decodeHistory } from "../../client/work/tasks/format/task/format.ts";
 import type { TaskLabels } from "../../client/work/tasks/format/task/labels.ts";
+import { readArchive } from "../../client/work/tasks/store/steps/read-steps.ts";
+import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
 import type { Tasks } from "../../client/work/tasks/tasks.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
@@ -22,6 +27,7 @@ interface EraseFlags {
 
 const UNFINISHED = ["blocked", "waiting", "running"] as const;
 const CHECK_MS = 500;
+const BY_HAND = 'clean up by hand and use "quorate task remove"';
 const INSPECT = '"quorate task list" with the same --label shows them';
 
 export function addErase(task: Command, terminal: Terminal): void {
@@ -33,14 +39,13 @@ export function addErase(task: Command, terminal: Terminal): void {
     .addOption(durationOption("--timeout <duration>", "maximum time to wait for cancelled tasks to end", "1m"));
   setHelp(
     command,
-    "Cancel the unfinished tasks that have all given labels, wait for their handlers and cleanups, and then delete every task with those labels permanently.",
+    "Cancel the tasks with all given labels that are unfinished, or have failed and have cleanups. Wait for their handlers and cleanups, and then delete every task with those labels permanently.",
     ["quorate task erase --label customer=c42 --all"],
   );
   addClientOptions(command).action(({ label: labels, all, timeout }: EraseFlags) => {
     if (!all) throw usageError("erase deletes every matching task permanently: confirm with --all");
     return withQuorate(terminal, command, {}, async ({ q: { tasks }, print, format }) => {
       await endTasks(terminal, tasks, labels, timeout);
-      await refuseFailedCleanups(tasks, labels);
       // The result of a purge leaves out the messages that it deletes with their recipients.
       const erased = await tasks.count({ labels });
       await tasks.purge({ labels, state: ["done", "failed", "cancelled"] });
@@ -57,16 +62,42 @@ export function addErase(task: Command, terminal: Terminal): void {
   });
 }
 
-/** A failed task is the only record of a cleanup, such as a refund, that has not happened. It may predate this command. */
-async function refuseFailedCleanups(tasks: Tasks, labels: TaskLabels): Promise<void> {
+/**
+ * Cancels the failed workflows that have cleanups, and returns whether there were any. Such a task is the only record of
+ * a cleanup, such as a refund, that has not happened, so this throws if only those remain that cannot be cancelled.
+ */
+async function cancelFailedWorkflows(tasks: Tasks, labels: TaskLabels): Promise<boolean> {
+  let isAnyCancelled = false;
+  let problem: string | undefined;
   for await (const { type, id } of tasks.list({ labels, state: "failed" })) {
-    const { store, keys } = tasks.type(type).childType.typeContext;
-    if ((await store.range(rangeRequest(keys.failedCleanup(id)))).kvs.length === 0) continue;
-    throw callError(
-      `nothing was deleted, because the cleanup of task ${jsonText(id)} of the type ${jsonText(type)} has failed: ` +
-        'resume it with "quorate task retry", or clean up by hand and use "quorate task remove". Then repeat this command',
-    );
+    const cleanups = await cleanupsOf(tasks.type(type).childType.typeContext, id);
+    const task = `task ${jsonText(id)} of the type ${jsonText(type)}`;
+    if (cleanups === "failed") {
+      problem ??= `the cleanup of ${task} has failed: resume it with "quorate task retry", or ${BY_HAND}`;
+    } else if (cleanups === "pending") {
+      try {
+        if (await tasks.type(type).handle(id).cancel()) isAnyCancelled = true;
+        else problem ??= `the cleanups of the failed ${task} could not be started: ${BY_HAND}`;
+      } catch (error) {
+        if (hasCode(error, "TASK_UNKNOWN")) continue;
+        if (!hasCode(error, "FAILED_PRECONDITION")) throw error;
+        problem ??=
+          `steps followed the failure of ${task}, and may have done the work of its cleanups. Check them with ` +
+          `"quorate task status --details". To run the cleanups, use "quorate task cancel --keep-steps"; or ${BY_HAND}`;
+      }
+    }
   }
+  if (isAnyCancelled || problem === undefined) return isAnyCancelled;
+  throw callError(`nothing was deleted, because ${problem}. Then repeat this command`);
+}
+
+async function cleanupsOf(typeContext: TaskTypeContext, id: string): Promise<"none" | "pending" | "failed"> {
+  const { store, keys } = typeContext;
+  using ctx = new OperationContext(store.clock);
+  const found = await readKeys(store, [keys.failedCleanup(id), keys.history("failed", id)], ctx);
+  if (found.has(keys.failedCleanup(id))) return "failed";
+  const steps = await readArchive(typeContext, id, decodeHistory(found.get(keys.history("failed", id))), ctx);
+  return steps?.has(PATHS.cleanups) === true ? "pending" : "none";
 }
 
 /** Cancels again in each round, because a task can submit others before it ends. */
@@ -75,7 +106,10 @@ async function endTasks(terminal: Terminal, tasks: Tasks, labels: TaskLabels, ti
   for (let round = 1; ; round++) {
     await tasks.cancelAll({ labels, state: UNFINISHED });
     const unfinished = await tasks.count({ labels, state: UNFINISHED });
-    if (unfinished === 0) return;
+    if (unfinished === 0) {
+      if (await cancelFailedWorkflows(tasks, labels)) continue;
+      return;
+    }
     if (performance.now() >= deadline) {
       throw callError(
         `nothing was deleted, because ${unfinished} of the cancelled tasks did not end within ${formatDuration(timeoutMs)}: ` +

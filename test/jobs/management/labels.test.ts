@@ -227,6 +227,25 @@ test("a bulk change refuses labels that would select more than was meant, even i
   await assert.rejects(run(q.tasks.list({ labels: { customer: undefined } }).next()), INVALID);
 });
 
+test("a listing refuses unset labels, and ignores the other unset fields", async () => {
+  const { run, q } = labelled();
+  const type = q.tasks.type("t");
+  const listings = [
+    (filter) => Array.fromAsync(q.tasks.list(filter)),
+    (filter) => Array.fromAsync(type.list(filter)),
+    (filter) => type.page(filter).then(({ tasks }) => tasks),
+  ];
+  await assert.rejects(run(listings[0]({ labels: undefined })), INVALID);
+  await run(type.submit(0, { labels: ann }));
+  const counts = [(filter) => q.tasks.count(filter), (filter) => type.count(filter)];
+  for (const filter of [{ labels: undefined }, { labels: null }, Object.create({ labels: undefined })]) {
+    for (const call of [...listings, ...counts]) await assert.rejects(run(call(filter)), /labels is (undefined|null)/);
+  }
+  for (const filter of [undefined, {}, { labels: ann }, { state: undefined, prefix: undefined }]) {
+    for (const list of listings) assert.equal((await run(list(filter))).length, 1);
+  }
+});
+
 test("a call on all types applies a filter whose fields are getters or inherited", async () => {
   const { run, q, found } = labelled();
   class Customer {

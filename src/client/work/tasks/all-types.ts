@@ -1,4 +1,4 @@
-/** Applies a call of `TaskType` to each type that the user may read, one type after another. */
+/** Applies a call of `TaskType` to each type that the user may read. All but `cancelAll` take one type after another. */
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import { isContext } from "../../../shared/arguments/context.ts";
@@ -9,9 +9,11 @@ import { readableNames } from "../../kv/list-names.ts";
 import { identifier } from "../../kv/names.ts";
 import { checkFilter, FILTER, type TaskFilter, type TaskScanProgress } from "./admin/listing/filter.ts";
 import { checkCount, LIST, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
-import { type CancelAllOptions, checkCancelAll, checkPurge, type TaskPurgeOptions } from "./bulk-changes.ts";
+import { type CancelAllOptions, cancelAll, checkCancelAll } from "./bulk-cancel.ts";
+import { checkPurge, type TaskPurgeOptions } from "./bulk-changes.ts";
 import { recipientTypeOf } from "./format/task/sending-task.ts";
 import { checkPause, MAX_DATE_MS } from "./limits/set-limits.ts";
+import type { TaskTypeContext } from "./store/type-context.ts";
 import type { TaskType } from "./task-type.ts";
 
 /** Options of `Tasks.pauseKey`. */
@@ -55,14 +57,17 @@ export class AllTypes {
   }
 
   async cancelAll(options: CancelAllOptions): Promise<number> {
-    const { keepSteps = false, ...checked } = checkCancelAll(options, this.#now);
-    const filter = filterOf(options);
-    if (Object.keys(filter).length === 0) {
+    const checked = checkCancelAll(options, this.#now);
+    if (Object.keys(filterOf(options)).length === 0) {
       throw invalidArgument(
         "tasks.cancelAll: without a filter it would cancel the tasks of all types: give labels or a state",
       );
     }
-    return await this.#sum(checked, (type, own) => type.cancelAll({ ...filter, ...own, keepSteps }));
+    using ctx = new OperationContext(this.#store.clock, checked);
+    const types: TaskTypeContext[] = [];
+    for await (const name of readableNames(this.#store, "task", ctx))
+      types.push(this.#typeOf(name).childType.typeContext);
+    return await cancelAll(types, checked, ctx);
   }
 
   async purge(options: Partial<TaskPurgeOptions>): Promise<number> {

@@ -1,4 +1,4 @@
-/** Cancels, retries or deletes the tasks that match a filter, a page at a time. Tasks submitted after the call began are kept. */
+/** Retries or deletes the tasks that match a filter, a page at a time. Tasks submitted after the call began are kept. */
 
 import { badValue, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -24,7 +24,6 @@ import { Matcher } from "./admin/listing/match.ts";
 import { scanRange } from "./admin/listing/record-scan.ts";
 import { sourcesOf } from "./admin/listing/sources.ts";
 import { AbandonedChildren } from "./admin/repair/abandoned-children.ts";
-import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "./admin/repair/cancel-descendants.ts";
 import { type FailedTask, readFailedTasks } from "./admin/repair/failed-task.ts";
 import { warnIfRefused } from "./admin/repair/retried-children.ts";
 import { RETRY, resubmit, type TaskRetryOptions } from "./admin/repair/retry.ts";
@@ -34,14 +33,6 @@ import { removeErrorTexts } from "./legacy/error-texts.ts";
 import { deleteStaleLabels } from "./legacy/stale-labels.ts";
 import { changeTasks, readTasks, TASKS_PER_CHANGE, type TaskChange } from "./store/stored-task.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
-
-/** Options of `TaskType.cancelAll`. */
-export interface CancelAllOptions extends BulkOptions, Omit<TaskScanOptions, "state"> {
-  /** Only tasks in these states; default: that of `stage`, or else `blocked` and `waiting`. */
-  readonly state?: Exclude<TaskState, "done" | "cancelled"> | readonly Exclude<TaskState, "done" | "cancelled">[];
-  /** Also cancels the selected failed tasks in which steps followed the failure, as in `TaskHandle.cancel`. Default: false. */
-  readonly keepSteps?: boolean;
-}
 
 /** Options of `TaskType.purge`. */
 export interface TaskPurgeOptions extends BulkOptions, Omit<TaskScanOptions, "state"> {
@@ -64,7 +55,7 @@ export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOp
   readonly includeAbandoned?: boolean;
 }
 
-function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
+export function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
   const stages = Object.keys(STATE_OF).filter((stage) => states.includes(STATE_OF[stage as TaskStage]));
   return { ...BULK, ...SCAN, state: oneOrMore(...states), stage: is.oneOf(...stages) };
 }
@@ -72,41 +63,11 @@ function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOp
 /** A further condition on the tasks that match the filter. */
 type Condition = (task: StoredTask) => boolean;
 
-type Checked = BulkOptions &
+export type Checked = BulkOptions &
   Pick<TaskScanOptions, "onProgress"> & { readonly search: Search; readonly only?: Condition | undefined };
 
-type Apply = (
-  ids: readonly string[],
-  select: (task: StoredTask) => Promise<StoredTask | null>,
-  ctx: OperationContext,
-) => Promise<{ readonly changed: number }>;
-
-export function checkCancelAll(
-  options: CancelAllOptions | undefined,
-  now: number,
-): Checked & Pick<CancelAllOptions, "keepSteps"> {
-  const spec = { ...specFor("blocked", "waiting", "running", "failed"), keepSteps: CANCEL.keepSteps };
-  return checkFilter("tasks.cancelAll", options, spec, now, ["blocked", "waiting"]);
-}
-
-export async function cancelAll(typeContext: TaskTypeContext, options?: CancelAllOptions): Promise<number> {
-  const { keepSteps, ...checked } = checkCancelAll(options, typeContext.store.clock.wallClock());
-  // A task that runs or has steps may not finish at once, and a later page can find it again.
-  const unfinished = new Set<string>();
-  return await changeSelected(typeContext, checked, async (ids, select, ctx) => {
-    const counted = new Set(ids.filter((id) => unfinished.has(id)));
-    const isSelected = ({ id, state, position, record, cancellation }: StoredTask): boolean => {
-      if (cancellation !== undefined && (state === "running" || counted.has(id))) return false;
-      if (position === "claimed" || (record.state === "open" && record.hasSteps)) unfinished.add(id);
-      return true;
-    };
-    const { changed } = await cancelAllWithDescendants(typeContext, ids, isSelected, ctx, select);
-    const includesFailed = checked.search.states.includes("failed");
-    return {
-      changed: changed + (includesFailed ? await cancelAllFailed(typeContext, ids, ctx, select, keepSteps) : 0),
-    };
-  });
-}
+/** Returns the task with further conditions for its write, or null to leave it. */
+export type Select = (task: StoredTask) => Promise<StoredTask | null>;
 
 export function checkPurge(options: Partial<TaskPurgeOptions>, now: number): Checked {
   const spec = specFor("blocked", "waiting", "done", "failed", "cancelled");
@@ -140,77 +101,89 @@ async function removeSelected(typeContext: TaskTypeContext, checked: Checked): P
   using ctx = new OperationContext(store.clock, checked);
   await removeErrorTexts(typeContext, ctx);
   const { header, kvs } = await ctx.race(store.range(rangeRequest(keys.sendingMarker), ctx.callOptions()));
-  const remove: Apply = async (ids, select) => {
+  const { search, limit = Number.POSITIVE_INFINITY, onProgress, only } = checked;
+  const select = selectorOf(typeContext, search, header.revision, ctx, only);
+  let [examined, removed] = [0, 0];
+  const apply = async (ids: readonly string[]): Promise<void> => {
     const selected = new Set<string>();
     const change: TaskChange = async (found) => {
       const task = await select(found);
       if (task !== null) selected.add(task.id);
       return task && (await removal(typeContext, task, ctx));
     };
-    const outcome = await changeTasks(typeContext, ids, change, ctx);
+    removed += (await changeTasks(typeContext, ids, change, ctx)).changed;
     if (kvs.length > 0) await removeMessagesTo(typeContext, [...selected], header.revision, ctx);
-    return outcome;
+    onProgress?.({ examined, matched: removed });
   };
-  const removed = await changeBegunAt(header, typeContext, checked, remove, ctx);
-  const isWhole = removed < (checked.limit ?? Number.POSITIVE_INFINITY);
-  const labelled = isWhole ? await labelSource(typeContext, checked.search, () => ctx.callOptions()) : undefined;
+  const onExamined = (count: number): void => {
+    examined += count;
+    onProgress?.({ examined, matched: removed });
+  };
+  const change = { select, apply, onExamined, remaining: () => limit - removed };
+  await changeCandidates(typeContext, passesOf(typeContext, search, ctx), change, ctx);
+  const isWhole = removed < limit;
+  const labelled = isWhole ? await labelSource(typeContext, search, () => ctx.callOptions()) : undefined;
   if (labelled !== undefined) await deleteStaleLabels(typeContext, labelled.prefix, ctx);
   return removed;
 }
 
-async function changeSelected(typeContext: TaskTypeContext, checked: Checked, apply: Apply): Promise<number> {
-  const { store, keys } = typeContext;
-  using ctx = new OperationContext(store.clock, checked);
-  const { header } = await ctx.race(store.range(rangeRequest(keys.records), ctx.callOptions()));
-  return await changeBegunAt(header, typeContext, checked, apply, ctx);
+/** @param begunAt the revision at which the call began */
+export function selectorOf(
+  typeContext: TaskTypeContext,
+  search: Search,
+  begunAt: number,
+  ctx: OperationContext,
+  only?: Condition,
+): Select {
+  const matcher = new Matcher(typeContext, search, ctx);
+  return async (found) => {
+    const task = await matcher.confirm(found);
+    if (task === null || task.recordKv.createRevision > begunAt || only?.(task) === false) return null;
+    // This call frees slots. A task that takes one of them was blocked when the call began.
+    return search.states.includes("blocked") || (task.slot?.createRevision ?? 0) <= begunAt ? task : null;
+  };
 }
 
-/** @param header tells when the call began */
-async function changeBegunAt(
-  header: { readonly revision: number },
+interface BulkChange {
+  readonly select: Select;
+  /** Changes those of the tasks that `select` accepts. */
+  readonly apply: (ids: readonly string[]) => Promise<void>;
+  /** How many more tasks may be changed. */
+  readonly remaining: () => number;
+  readonly onExamined: (count: number) => void;
+}
+
+export async function changeCandidates(
   typeContext: TaskTypeContext,
-  { search, limit = Number.POSITIVE_INFINITY, onProgress, only }: Checked,
-  apply: Apply,
+  passes: Iterable<Pass>,
+  { select, apply, remaining, onExamined }: BulkChange,
   ctx: OperationContext,
-): Promise<number> {
-  const matcher = new Matcher(typeContext, search, ctx);
-  const select = async (found: StoredTask): Promise<StoredTask | null> => {
-    const task = await matcher.confirm(found);
-    if (task === null || task.recordKv.createRevision > header.revision || only?.(task) === false) return null;
-    // This call frees slots. A task that takes one of them was blocked when the call began.
-    return search.states.includes("blocked") || (task.slot?.createRevision ?? 0) <= header.revision ? task : null;
-  };
+): Promise<void> {
   const selectedAmong = async (batch: readonly string[]): Promise<string[]> => {
     const tasks = await Promise.all((await readTasks(typeContext, batch, false, ctx)).map(select));
     return batch.filter((id) => tasks.some((task) => task?.id === id));
   };
-  let [examined, changed] = [0, 0];
   const ids: string[] = [];
   /** Leaves fewer than `atLeast` IDs. */
   const changeFound = async (atLeast: number): Promise<void> => {
-    while (changed < limit && ids.length >= Math.min(atLeast, limit - changed)) {
+    while (remaining() > 0 && ids.length >= Math.min(atLeast, remaining())) {
       ctx.throwIfDone();
       let batch = ids.splice(0, TASKS_PER_CHANGE);
       // Otherwise a small limit would make the candidates that do not match take a request each.
-      if (batch.length > limit - changed) batch = await selectedAmong(batch);
-      while (batch.length > 0 && changed < limit) {
-        changed += (await apply(batch.splice(0, limit - changed), select, ctx)).changed;
-        onProgress?.({ examined, matched: changed });
-      }
+      if (batch.length > remaining()) batch = await selectedAmong(batch);
+      while (batch.length > 0 && remaining() > 0) await apply(batch.splice(0, remaining()));
     }
   };
-  for (const pass of passesOf(typeContext, search, ctx)) {
-    if (changed >= limit) break;
+  for (const pass of passes) {
+    if (remaining() <= 0) break;
     for await (const batch of pass) {
-      examined += batch.examined;
       ids.push(...batch.tasks.map(({ id }) => id));
-      onProgress?.({ examined, matched: changed });
+      onExamined(batch.examined);
       await changeFound(batch.tasks.length === 0 ? 1 : TASKS_PER_CHANGE);
-      if (changed >= limit) break;
+      if (remaining() <= 0) break;
     }
     await changeFound(1);
   }
-  return changed;
 }
 
 /** Tasks that may match. Each is read and tested before it is changed. */
@@ -219,10 +192,10 @@ interface Candidates {
   readonly examined: number;
 }
 
-type Pass = AsyncGenerator<Candidates, void, undefined>;
+export type Pass = AsyncGenerator<Candidates, void, undefined>;
 
 /** Blocked tasks come first, because they would start or fail once the tasks that they wait for are gone. */
-function* passesOf(typeContext: TaskTypeContext, search: Search, ctx: OperationContext): Generator<Pass> {
+export function* passesOf(typeContext: TaskTypeContext, search: Search, ctx: OperationContext): Generator<Pass> {
   const scan = (...states: readonly TaskState[]): Pass => scanTasks(typeContext, { ...search, states }, ctx);
   const paged = (state: TaskState): Pass => pages(typeContext, { ...search, states: [state] }, ctx);
   async function* amongDone(state: TaskState): Pass {

@@ -23,9 +23,8 @@ import {
   type TaskSummary,
 } from "./admin/listing/list.ts";
 import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./admin/listing/page.ts";
+import { type CancelAllOptions, cancelAllOfType } from "./bulk-cancel.ts";
 import {
-  type CancelAllOptions,
-  cancelAll,
   type FailedTasksOptions,
   purgeTasks,
   type RetryFailedOptions,
@@ -391,7 +390,7 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
    * rejected.
    */
   cancelAll(options?: CancelAllOptions): Promise<number> {
-    return cancelAll(this.#typeContext, options);
+    return cancelAllOfType(this.#typeContext, options);
   }
 
   /**

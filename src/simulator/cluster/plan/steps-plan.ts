@@ -17,6 +17,7 @@ export const SCENARIOS = [
   "errorClass",
   "lockedSteps",
   "repair",
+  "bulkCancellation",
 ] as const;
 
 export type ScenarioName = (typeof SCENARIOS)[number];

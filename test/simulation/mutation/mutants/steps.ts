@@ -343,4 +343,24 @@ export const steps: readonly Mutant[] = [
       },
     ],
   },
+  {
+    ...common,
+    name: "bulk-cancels-dependencies-first",
+    description: "A bulk cancellation takes blocked tasks in the order of their IDs, so their dependants run or fail.",
+    source: "docs/internals/work.md, bulk operations",
+    profile: "scenario bulkCancellation",
+    patches: [
+      { file: `${tasks}/bulk-cancel.ts`, text: "await cancellation.cancelDependants(blocked);", replacement: "" },
+    ],
+  },
+  {
+    ...common,
+    name: "bulk-cancels-children-first",
+    description: "A bulk cancellation takes one type after another, so a parent sees the end of its child.",
+    source: "docs/internals/work.md, bulk operations",
+    profile: "scenario bulkCancellation",
+    patches: [
+      { file: `${tasks}/bulk-cancel.ts`, text: '(task.state !== "running" && !isChild(task))', replacement: "true" },
+    ],
+  },
 ];

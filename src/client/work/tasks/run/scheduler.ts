@@ -62,6 +62,8 @@ export interface SchedulerParts {
   readonly onDrained: (hasLiveWaits: () => boolean) => void;
   /** Called when no step, result or request is outstanding. */
   readonly onIdle: () => void;
+  /** Called when the handler has begun to wait in its worker for nothing but a backoff and other waits. */
+  readonly onLocalWait: (untilMs: number) => void;
   readonly onError: (error: unknown) => void;
 }
 
@@ -96,6 +98,8 @@ export class Scheduler {
   #isScheduled = false;
   #isStopped = false;
   #isBackingOff = false;
+  /** Whether `onLocalWait` was called since the handler was last busy. */
+  #hasReportedWait = false;
   /** See `SchedulerParts`, as of the last check of the waits. */
   #defersRetries = false;
   /** Whether a wait may be able to end that could not at the last check. */
@@ -118,6 +122,7 @@ export class Scheduler {
 
   /** Keeps the task from being suspended until `activity` settles. */
   track(activity: Promise<unknown>): void {
+    this.#hasReportedWait = false;
     const onSettled = (): void => {
       this.#activities.delete(activity);
       this.#schedule();
@@ -408,14 +413,31 @@ export class Scheduler {
     if (endings.some(([wait]) => isHeld(wait))) return this.#dropReservations();
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
+      this.#hasReportedWait = false;
       wait.end(ending);
     }
     if (endings.length > 0 || (this.#hasNotice && isReadFresh)) this.#onChange();
     else if (isIdle && staysLocal) {
       this.#checkAgain(waits, Number.POSITIVE_INFINITY);
       this.#setBackingOff(true);
+      this.#reportLocalWait(waits);
     } else if (isIdle && this.maySuspend && this.#isWorthSuspending(waits, now)) this.#suspend(waits);
-    else this.#checkAgain(waits, Number.POSITIVE_INFINITY);
+    else {
+      this.#checkAgain(waits, Number.POSITIVE_INFINITY);
+      if (isIdle) this.#reportLocalWait(waits);
+    }
+  }
+
+  /** A handler that awaits none of its calls is doing something else. */
+  #reportLocalWait(waits: readonly Wait[]): void {
+    if (this.#hasReportedWait || !waits.some(({ step }) => step.kind === "step")) return;
+    if (!this.#isAwaiting(waits)) return;
+    this.#hasReportedWait = true;
+    this.#parts.onLocalWait(this.#nextDueAt);
+  }
+
+  #isAwaiting(waits: readonly Wait[]): boolean {
+    return this.#parts.isFinishing() || waits.some(({ call }) => call.promise.isAwaited);
   }
 
   /** Returns whether the wait's next message needs a check. No wait ends meanwhile, so a slow schema decides no race. */
@@ -455,7 +477,7 @@ export class Scheduler {
     const isShort = ({ step: { kind, dueAt = NEVER }, backoff }: Wait): boolean =>
       kind === "step" && backoff !== "suspending" && backoff !== "snoozed" && dueAt - now <= shortMs;
     if (waits.some((wait) => isShort(wait) && !this.#isDeferred(wait))) return false;
-    return this.#parts.isFinishing() || waits.some(({ call }) => call.promise.isAwaited);
+    return this.#isAwaiting(waits);
   }
 
   #suspend(waits: readonly Wait[]): void {

@@ -11,11 +11,12 @@ import type { BackgroundJob, ClientContext, Operation } from "../../recipes/clie
 import type { Instance } from "../history.ts";
 import { endsRun, LIMIT_KEY, stepsPlanOf } from "../script-run.ts";
 import { runWorkers } from "../workflow-operations.ts";
+import { bulkCancellation } from "./bulk-cancellation.ts";
 import { continuation, publish, request, spawn, stream } from "./communication.ts";
 import { cleanup, deadline, heldSlot, patch, race, retries } from "./control-flow.ts";
 import { failedCleanup } from "./failed-cleanup.ts";
 import { errorClass, lockedSteps, repair } from "./hazards.ts";
-import { INJECTED, type Scenario, type ScenarioInput, type ScenarioType } from "./scenario.ts";
+import { INJECTED, type Scenario, type ScenarioInput, type ScenarioType, type ScenarioTypes } from "./scenario.ts";
 
 const scenarios: { readonly [name in ScenarioName]: Scenario } = {
   retries,
@@ -33,6 +34,7 @@ const scenarios: { readonly [name in ScenarioName]: Scenario } = {
   errorClass,
   lockedSteps,
   repair,
+  bulkCancellation,
 };
 
 /** The most unfinished instances of one scenario. */
@@ -40,10 +42,15 @@ const AT_ONCE = 3;
 /** Enough that crashes fail no task. */
 const ATTEMPTS = 50;
 
-function typeOf(ctx: ClientContext, name: ScenarioName): ScenarioType {
-  return ctx.cached(`scenario ${name}`, () =>
+function typesOf(ctx: ClientContext, name: ScenarioName): ScenarioTypes {
+  const type = typeOf(ctx, name, "scenario");
+  return { type, otherType: scenarios[name].hasOtherType === true ? typeOf(ctx, name, "other") : type };
+}
+
+function typeOf(ctx: ClientContext, name: ScenarioName, prefix: string): ScenarioType {
+  return ctx.cached(`${prefix} ${name}`, () =>
     ctx.quorate.tasks.define<ScenarioInput, unknown>(
-      `scenario-${name}`,
+      `${prefix}-${name}`,
       (input, task) => runHandler(ctx, input, task),
       {
         attempts: ATTEMPTS,
@@ -68,7 +75,7 @@ async function runHandler(ctx: ClientContext, input: ScenarioInput, task: Runnin
   };
   const suspend = (): Promise<unknown> => task.sleep("pause", 50 + random.below(stepsPlanOf(ctx).waitMs));
   try {
-    return await scenarios[name].handler({ ctx, type: typeOf(ctx, name), task, input, instance, note, work, suspend });
+    return await scenarios[name].handler({ ctx, ...typesOf(ctx, name), task, input, instance, note, work, suspend });
   } catch (error) {
     const isExpected = endsRun(task, error) || (isError(error) && error.message === INJECTED);
     if (!isExpected) shared.reportUnexpected(incarnation, `the handler of ${task.id} (${name})`, error);
@@ -96,13 +103,14 @@ export const useScenarios: Operation = async (ctx) => {
 
 async function advance(ctx: ClientContext, instance: Instance): Promise<void> {
   const { index, name } = instance;
-  const [scenario, type, id] = [scenarios[name], typeOf(ctx, name), `s${index}`];
+  const [scenario, types, id] = [scenarios[name], typesOf(ctx, name), `s${index}`];
+  const { type } = types;
   if (!instance.isSubmitted && scenario.startsItself !== true) {
     await type.submit({ index }, { id, ...(scenario.options?.perKey && { key: LIMIT_KEY }), ...ctx.callOptions() });
     instance.isSubmitted = true;
   }
   const handle = type.handle(id);
-  await scenario.act?.(ctx, handle, instance);
+  await scenario.act?.(ctx, handle, instance, types);
   const { state } = await handle.status(ctx.callOptions());
   if (state !== "done" && state !== "failed" && state !== "cancelled") return;
   if (state === "failed" && scenario.repairsFailures === true) return;
@@ -111,11 +119,12 @@ async function advance(ctx: ClientContext, instance: Instance): Promise<void> {
     return `${error.code} ${error.message}`;
   });
   instance.outcome ??= { text, at: ctx.shared.steps.timestamp().at };
-  await scenario.act?.(ctx, handle, instance);
+  await scenario.act?.(ctx, handle, instance, types);
 }
 
 export const workOnScenarios: BackgroundJob = async (ctx) => {
-  await Promise.all(stepsPlanOf(ctx).scenarios.map((name) => runWorkers(ctx, typeOf(ctx, name))));
+  const types = stepsPlanOf(ctx).scenarios.flatMap((name): ScenarioType[] => Object.values(typesOf(ctx, name)));
+  await Promise.all([...new Set(types)].map((type) => runWorkers(ctx, type)));
 };
 
 /** Returns the first violation, and counts the instances. They have all finished. */

@@ -11,13 +11,20 @@ export interface ScenarioInput {
   readonly index: number;
   /** The messages that earlier continuations have received. */
   readonly received?: readonly number[];
+  /** For an instance with several tasks: the depth of a descendant, or that the task depends on another. */
+  readonly role?: number | "dependant";
 }
 
 export type ScenarioType = TaskDefinition<ScenarioInput, unknown>;
 
-export interface ScenarioRun {
-  readonly ctx: ClientContext;
+export interface ScenarioTypes {
   readonly type: ScenarioType;
+  /** With `hasOtherType`, a second type with the same handler. Its name sorts first. */
+  readonly otherType: ScenarioType;
+}
+
+export interface ScenarioRun extends ScenarioTypes {
+  readonly ctx: ClientContext;
   readonly task: RunningTask;
   readonly input: ScenarioInput;
   readonly instance: Instance;
@@ -33,11 +40,12 @@ export interface Scenario {
   readonly options?: TaskOptions;
   /** Whether `act` submits the task. */
   readonly startsItself?: boolean;
+  readonly hasOtherType?: boolean;
   /** Whether `act` takes a failed task on to another state. */
   readonly repairsFailures?: boolean;
   handler(run: ScenarioRun): Promise<unknown>;
   /** One action of a client. It is called once more after the task has ended. */
-  act?(ctx: ClientContext, handle: TaskHandle<unknown>, instance: Instance): Promise<void>;
+  act?(ctx: ClientContext, handle: TaskHandle<unknown>, instance: Instance, types: ScenarioTypes): Promise<void>;
   readonly outcome: RegExp;
   /** Must match the notes, each followed by a space. */
   readonly notes?: RegExp;

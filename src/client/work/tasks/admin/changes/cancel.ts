@@ -141,7 +141,8 @@ export async function cancelChildren(
   children: readonly TaskReference[],
   ctx: OperationContext,
 ): Promise<void> {
-  for (const [type, ofType] of Map.groupBy(children, (child) => child.type)) {
+  // Newest first, because those would start in the slots of the others.
+  for (const [type, ofType] of Map.groupBy(children.toReversed(), (child) => child.type)) {
     for (const batch of batchesOf(ofType, TASKS_PER_CHANGE)) {
       const ids = batch.map(({ id }) => id);
       await cancelTasks(type === typeContext.type ? typeContext : typeContext.otherType(type), ids, () => true, ctx);

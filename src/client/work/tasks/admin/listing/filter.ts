@@ -160,6 +160,10 @@ export function checkFilter<Options extends Filter>(
     checkValues(call, options, spec, "", now);
     if (typeof options.step === "object") checkValues(call, options.step, STEP, "step.", now);
   }
+  // Even a listing refuses this, because it would show the tasks of every tenant.
+  if (labels === undefined && typeof options === "object" && options !== null && "labels" in options) {
+    throw badValue(options.labels, call, "labels", "give a value, or leave the option out");
+  }
   const given: readonly TaskState[] | undefined = typeof state === "string" ? [state] : state;
   if (stage !== undefined && given?.includes(STATE_OF[stage]) === false) {
     const problem = `a task in the stage ${stage} is ${STATE_OF[stage]}, not ${given.join(" or ")}`;

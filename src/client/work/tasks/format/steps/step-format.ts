@@ -117,6 +117,8 @@ export const PATHS = {
   mixedUp: "w/mixed-up",
   /** Says that `refusals.ts` has refused a call inside a step. */
   refusedCall: "w/refused-call",
+  /** See `backoff-marker.ts`. */
+  idleUntil: "w/idle-until",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
   firstStart: "first-start",
   delays: "w/",

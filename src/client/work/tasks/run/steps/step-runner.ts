@@ -99,6 +99,10 @@ export class StepRunner implements StepCalls {
         this.#storeLosses();
         if (host.parsedInput?.isTrial === true && !this.guard.isHolding) this.#markInput();
       },
+      onLocalWait: (untilMs) => {
+        if (parts.dryRun === undefined && this.#stage !== "replaying" && this.#stage !== "cleaning")
+          log.putAhead([new Map([[PATHS.idleUntil, String(untilMs)]])]);
+      },
       onIdle: () => {
         this.#onIdle?.();
         void host.report({ type: "idle" });
