@@ -2,64 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
-import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { OperationContext } from "../../src/client/context/operation-context.ts";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
-import { transactWith } from "../../src/client/transactions/store/staged-writes.ts";
 import { MAX_MAILBOX_BYTES } from "../../src/client/work/tasks/format/steps/step-format.ts";
-import { TransactionMessage } from "../../src/client/work/tasks/sending-tasks.ts";
 import { encrypted } from "../../src/encryption/index.ts";
-
-const MINUTE = 60_000;
-
-/** Collects messages until "end". With `continues`, it forgets their IDs after each. */
-async function collect({ received = [], continues = false }, task) {
-  for (let next = await task.receive("m"); next !== "end"; next = await task.receive("m")) {
-    received = [...received, next];
-    if (continues) return await task.continueWith({ received, continues });
-  }
-  return received;
-}
-
-function setUp(seed = 1, typeOptions = {}) {
-  const world = new MemoryWorld(seed);
-  const run = (promise) => world.runUntil(promise);
-  const q = new Quorate(world.client().store);
-  const [orders, sendings] = [q.tasks.type("order", typeOptions), q.tasks.type("order/tx.send")];
-  /** Writes what the row of a committed `tx.send` holds. */
-  const send = async (id, value, options) => {
-    const message = new TransactionMessage(orders.handle(id).typeContext, id, "m", value, options);
-    const add = async (write) => {
-      using ctx = new OperationContext(q.store.clock, {});
-      await transactWith(q.store, { compare: [], success: [], failure: [] }, [write], ctx);
-      return null;
-    };
-    const staging = message.announcedIn({ run: (call) => call(), add });
-    return await run(sendings.joinTransaction(() => staging).submit(message.input, { key: id }));
-  };
-  /** `onDelivery` runs when a write has stored a message, before the worker gets the response. */
-  const startWorker = (onDelivery, handler = collect) => {
-    const client = world.client();
-    const txn = client.store.txn.bind(client.store);
-    client.store.txn = async (request, options) => {
-      const result = await txn(request, options);
-      const text = JSON.stringify(request.success, (_, value) => (typeof value === "bigint" ? 0 : value));
-      if (result.succeeded && text.includes('\\"sent\\"')) await onDelivery?.(client);
-      return result;
-    };
-    return new Quorate(client.store).tasks.type("order").work(handler);
-  };
-  const received = async (id) => {
-    await send(id, "end");
-    return await run(orders.handle(id).result());
-  };
-  return { world, run, q, orders, sendings, send, startWorker, received };
-}
-
-function warningsIn(t) {
-  const { mock } = t.mock.method(process, "emitWarning", () => undefined);
-  return () => mock.calls.map((call) => call.arguments[0]);
-}
+import { collect, MINUTE, setUp, warningsIn } from "./sending-fixture.ts";
 
 const crash = ({ process }) => {
   process.kill();

@@ -120,8 +120,9 @@ export class InTransaction {
   send<In, Out>(queue: Queue<In, Out>, value: NoInfer<In>, options?: SendOptions): Promise<Sent>;
   /**
    * Sends a workflow a message, exactly once, if and only if the transaction commits. The workers of its type deliver the
-   * messages to each workflow in order.
-   * @returns the task that delivers it. That fails if the workflow has finished, or does not exist within an hour.
+   * messages to each workflow in order. A message that is committed before a timeout is in time for it.
+   * @returns the task that delivers it. That waits while the workflow has failed. It fails if the workflow is done or
+   * cancelled, or does not exist within an hour.
    * @throws QuorateError the errors of `submit`; `INVALID_ARGUMENT` if the value is null or does not match its schema
    */
   send<Out, In, Messages extends TaskMessages, Name extends string>(

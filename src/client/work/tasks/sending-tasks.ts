@@ -5,6 +5,7 @@
  * Order: a task's key is the recipient's ID, and it holds that key's only slot until it ends.
  * Exactly once: the write that stores the message also stores the task's checkpoint, under its claim. The message's ID
  * would not be enough, because a continuation or a removal of the recipient forgets it.
+ * Time: a message counts from the task's submission, and timeouts wait for it (`run/delivery-waits.ts`).
  */
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
@@ -30,9 +31,9 @@ import {
 } from "./admin/messages/mailbox.ts";
 import { stepName } from "./format/steps/step-format.ts";
 import { type TaskLabels, taskLabels } from "./format/task/labels.ts";
-import { encodeJson } from "./format/task/record.ts";
-import { RECIPIENT_LABEL, recipientLabelOf, type SendingInput } from "./format/task/sending-task.ts";
+import { RECIPIENT_LABEL, recipientLabelOf, SENT, type SendingInput } from "./format/task/sending-task.ts";
 import type { RunningTask } from "./run/workflow-context.ts";
+import { readRecords } from "./store/dependencies.ts";
 import type { TaskOptions } from "./store/options/options.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 import type { Attempt } from "./worker/attempt/attempt.ts";
@@ -55,6 +56,9 @@ const SEND: Spec<TransactionMessageOptions> = { ...is.CALL, id: identifier, labe
 const MAX_WAIT_MS = 3_600_000;
 const MIN_CHECK_MS = 100;
 const MAX_CHECK_MS = 30_000;
+/** For a recipient that has failed. Its retry makes the task due. */
+const MAX_FAILED_CHECK_MS = 3_600_000;
+const REPORTED_MS = 60_000;
 const SEND_TIMEOUT_MS = 30_000;
 /** The backoffs before this attempt add up to about a minute. */
 const REPORTED_ATTEMPT = 10;
@@ -142,7 +146,8 @@ async function deliver(
   const { store, type } = recipient;
   const receipt = {
     key: sending.keys.checkpoint(task.id),
-    value: encodeJson("sent" satisfies Progress),
+    value: SENT,
+    sentAt: submittedAt,
     condition: (attemptOf(task) as Attempt<Progress>).delivery.claim.condition,
   };
   const options = { id: id ?? task.id, signal: task.signal, timeoutMs: SEND_TIMEOUT_MS };
@@ -157,11 +162,27 @@ async function deliver(
     const message = { name, value: undefined, encoded: byteStringOfText(value), options, receipt };
     return await sendMessage(recipient, taskId, message, findTask, CALL);
   } catch (error) {
-    if (hasCode(error, "TASK_FINISHED")) markNonRetryable(error);
-    else if (task.attempt >= REPORTED_ATTEMPT && !hasCode(error, "TASK_UNKNOWN") && !task.signal.aborted) {
+    const waitedMs = store.clock.wallClock() - submittedAt;
+    const checkWithin = (maxMs: number): never =>
+      snooze(Math.min(maxMs, Math.max(MIN_CHECK_MS, Math.ceil(waitedMs / 4))));
+    const fields = { taskType: sending.type, taskId: task.id };
+    if (hasCode(error, "TASK_FINISHED")) {
+      using ctx = clusterContext(store, { signal: task.signal, timeoutMs: SEND_TIMEOUT_MS });
+      const [record] = await readRecords(store, [{ type, id: taskId }], ctx);
+      if (record?.state === "done" || record?.state === "cancelled") {
+        markNonRetryable(error);
+        throw error;
+      }
+      if (record?.state !== "failed") snooze(MIN_CHECK_MS);
+      if (waitedMs >= REPORTED_MS) {
+        const problem = `${CALL}: the message ${JSON.stringify(name)} waits for ${target}, which has failed: retry or remove that task`;
+        logOf(store.clock).warnOnce(problem, "QUORATE_NO_PROGRESS", `failed recipient ${type}`, fields);
+      }
+      checkWithin(MAX_FAILED_CHECK_MS);
+    }
+    if (task.attempt >= REPORTED_ATTEMPT && !hasCode(error, "TASK_UNKNOWN") && !task.signal.aborted) {
       const problem = `${CALL}: the message ${JSON.stringify(name)} for ${target} is retried without limit, and later messages wait for it`;
       const remedy = `fix the cause, or cancel the task ${JSON.stringify(task.id)} of type ${JSON.stringify(sending.type)}`;
-      const fields = { taskType: sending.type, taskId: task.id };
       logOf(store.clock).warnOnce(
         `${problem} (${remedy}): ${messageOf(error)}`,
         "QUORATE_NO_PROGRESS",
@@ -172,8 +193,7 @@ async function deliver(
     // The code of a full mailbox would end the task.
     if (hasCode(error, "INVALID_ARGUMENT")) throw new Error(messageOf(error));
     if (!hasCode(error, "TASK_UNKNOWN")) throw error;
-    const waitedMs = store.clock.wallClock() - submittedAt;
-    if (waitedMs < MAX_WAIT_MS) snooze(Math.min(MAX_CHECK_MS, Math.max(MIN_CHECK_MS, Math.ceil(waitedMs / 4))));
+    if (waitedMs < MAX_WAIT_MS) checkWithin(MAX_CHECK_MS);
     const problem = `the message ${JSON.stringify(name)} has waited an hour for ${target}`;
     throw new NonRetryableError(`${problem}: submit that task and then retry this one, or remove this one`);
   }

@@ -32,6 +32,8 @@ const BUSY_MS = 2_000;
 /** From the third on, each consumer of a queue checks this many times less often than the one before it. */
 const STANDBY_FACTOR = 4;
 const CATCH_UP_MS = 1_000;
+/** The IDs of concurrent inserts need not be in the order of their times. */
+const AGE_MARGIN_MS = 20;
 const REPORT_MS = 30_000;
 const TIMEOUT_MS = 5_000;
 const BATCH_TIMEOUT_MS = 30_000;
@@ -126,6 +128,24 @@ export class Mover implements TaskInbox {
     await ctx.raceKeepingAlive(
       outsideTrace(recipientTypeOf(type) === undefined ? () => moveAll(storable) : moveInOrder),
     );
+  }
+
+  async moveUpTo(time: number, options: CallOptions = {}): Promise<boolean> {
+    const { store, table, lifetime } = this.#context;
+    const { clock } = store;
+    using ctx = new OperationContext(
+      clock,
+      { timeoutMs: TIMEOUT_MS, ...options, label: "reading the inbox" },
+      lifetime,
+    );
+    for (const until = clock.now() + CATCH_UP_MS; ; ) {
+      // Ages do not depend on how the server's clock is set.
+      const ageMs = clock.wallClock() - time;
+      const [oldest] = await ctx.raceKeepingAlive(outsideTrace(() => table.read(ANY_CLIENT, 1, ctx)));
+      if (oldest === undefined || oldest.ageMs < ageMs - AGE_MARGIN_MS) return true;
+      if (clock.now() >= until) return false;
+      if (!(await ctx.raceKeepingAlive(this.pass()))) await ctx.sleep(MIN_POLL_MS);
+    }
   }
 
   /** Moves a batch of each route, in a pass that starts after this call. Resolves to whether more rows may be waiting. */

@@ -7,9 +7,10 @@
 import type { Clock, Scheduled } from "../../../../environment.ts";
 import { PATHS, type Step } from "../format/steps/step-format.ts";
 import { NEVER, needsMailbox } from "../format/task/record.ts";
+import { type DeliveryWaits, postponed } from "./delivery-waits.ts";
 import type { StepPromise } from "./guesses/step-promise.ts";
 import type { StepLog } from "./log/step-log.ts";
-import { type Ending, endingsOf, MessageIndex, type OpenWait } from "./log/waits.ts";
+import { type Ending, endingsOf, MessageIndex, type OpenWait, overdueTimes } from "./log/waits.ts";
 import type { Call, RunSlot } from "./run-parts.ts";
 
 /** Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */
@@ -42,6 +43,7 @@ export interface SchedulerParts {
   readonly clock: Clock;
   readonly log: StepLog;
   readonly slot: RunSlot | undefined;
+  readonly deliveries: Pick<DeliveryWaits, "review">;
   /** The due time at which another worker's clock has resumed the task, or 0. This worker's may be behind. */
   readonly resumedAt: number;
   /** See `StepHost`. */
@@ -383,7 +385,7 @@ export class Scheduler {
     this.#nextDueAt = NEVER;
     // A result that is held back may decide that another wait has lost a race.
     const isHeld = ({ call }: Wait): boolean => this.#reserved.size > 0 && !this.#reserved.has(call);
-    const waits = [...this.#waits].filter(
+    let waits = [...this.#waits].filter(
       (wait) => !isHeld(wait) || wait.step.kind === "sleep" || wait.step.kind === "receive",
     );
     // A suspension would lose the reservations.
@@ -400,16 +402,23 @@ export class Scheduler {
     const needsRead = ({ step: { kind, dueAt = NEVER } }: Wait): boolean =>
       needsMailbox({ kind }) && (isStale || (dueAt <= now && dueAt > this.#readAt));
     if (waits.some(needsRead)) return this.perform(this.#readMailbox());
-    if (waits.some((wait) => this.#startMessageCheck(wait))) {
+    const overdue = overdueTimes(waits, now);
+    if (waits.some((wait) => this.#startMessageCheck(wait, overdue))) {
       this.#hasUnusedRead = isReadFresh;
       return;
     }
-    const endings = endingsOf(
+    const possible = endingsOf(
       waits.filter((wait) => (wait.step.kind === "sleep" ? this.#dueAtOf(wait.step) <= now : !this.#isDeferred(wait))),
       log,
       this.#messageIndex,
-      { now, readAt: this.#readAt },
+      { now, readAt: this.#readAt, overdue },
     );
+    const { endings, check, checkAt } = this.#parts.deliveries.review(waits, possible, now);
+    if (check !== undefined) {
+      this.#hasUnusedRead = isReadFresh;
+      return this.#checkDeliveries(check);
+    }
+    if (checkAt !== undefined) waits = postponed(waits, checkAt);
     if (endings.some(([wait]) => isHeld(wait))) return this.#dropReservations();
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
@@ -440,10 +449,21 @@ export class Scheduler {
     return this.#parts.isFinishing() || waits.some(({ call }) => call.promise.isAwaited);
   }
 
+  #checkDeliveries(check: () => Promise<boolean>): void {
+    const checking = check().then(async (isStale) => {
+      if (!isStale || this.#isStopped) return;
+      // A read in flight may have missed the delivery.
+      await this.#reading;
+      await this.#readMailbox();
+    });
+    this.whileOpening(checking);
+    this.perform(checking);
+  }
+
   /** Returns whether the wait's next message needs a check. No wait ends meanwhile, so a slow schema decides no race. */
-  #startMessageCheck({ step, call: { checkMessage } }: Wait): boolean {
+  #startMessageCheck({ step, call: { checkMessage } }: Wait, overdue: readonly number[]): boolean {
     if (checkMessage === undefined) return false;
-    const path = this.#messageIndex.first(step.name, step.firstMessage);
+    const path = this.#messageIndex.first(step.name, step.firstMessage, overdue);
     const checking = path === undefined ? null : checkMessage(step, path);
     if (checking === null) return false;
     this.whileOpening(checking);

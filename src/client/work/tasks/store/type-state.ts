@@ -59,6 +59,8 @@ export class TaskTypeState {
   hurriedUntil: number = Number.NEGATIVE_INFINITY;
   /** Delivers the messages of `tx.send`. The type's workers share the function, or they would be reported as duplicates. */
   sendingHandler: unknown;
+  /** Whether the type has `TaskKeys.sendingMarker`. Undefined until a worker has listed the control keys. */
+  hasSendingMarker: boolean | undefined;
   readonly #store: Store;
   readonly #type: string;
   #handlers: HandlerState | undefined;

@@ -11,6 +11,7 @@ import { removeErrorTexts } from "../../legacy/error-texts.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { changeOf, changeTasks, type TaskChange } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
+import { wakeDelivery } from "../messages/pending-deliveries.ts";
 
 /** Options of `TaskHandle.remove`. */
 export interface TaskRemoveOptions extends CallOptions {
@@ -33,6 +34,7 @@ export async function removeTask(
     changeTasks(typeContext, [id], change, ctx),
     removeErrorTexts(typeContext, ctx),
   ]);
+  if (changed > 0) await wakeDelivery(typeContext, id, ctx);
   return changed > 0;
 }
 

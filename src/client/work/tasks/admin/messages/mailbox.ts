@@ -80,6 +80,8 @@ interface Receipt {
   readonly key: ByteString;
   readonly value: ByteString;
   readonly condition: Compare;
+  /** When `tx.send` was called, in Unix milliseconds. */
+  readonly sentAt: number;
 }
 
 /** Runs a function again if the task was unknown because it was still in the store's inbox. */
@@ -318,13 +320,13 @@ async function trySend(
  */
 function messageOps(
   { store, keys }: TaskTypeContext,
-  { taskId, name, id, value }: Outgoing,
+  { taskId, name, id, value, receipt }: Outgoing,
   totals: Totals,
 ): RequestOp[] {
   const [root, number] = [keys.steps(taskId), totals.messages - 1];
-  const sentAt = store.clock.wallClock();
+  const sent = receipt ? { sentAt: receipt.sentAt, viaSql: true as const } : { sentAt: store.clock.wallClock() };
   return [
-    putOp(root + PATHS.message(name, number), encodeItem({ id, sentAt, value })),
+    putOp(root + PATHS.message(name, number), encodeItem({ id, ...sent, value })),
     putOp(root + PATHS.messageId(id), String(number)),
     putOp(root + PATHS.totals, encodeJson(totals)),
     putOp(keys.messageNotice(taskId, name), ""),

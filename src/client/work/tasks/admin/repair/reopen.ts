@@ -12,6 +12,7 @@ import { encodeJson, type Job, type TaskReference } from "../../format/task/reco
 import { readInput } from "../../store/history.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { cancelChildren, completeRequested } from "../changes/cancel.ts";
+import { wakeDelivery } from "../messages/pending-deliveries.ts";
 import { type FailedTask, readFailed } from "./failed-task.ts";
 import { restoreSteps } from "./restore.ts";
 import { prepareCleanup } from "./retry-plan.ts";
@@ -81,12 +82,14 @@ export async function reopen(
     const limits = call.timeoutMs === undefined ? call : ctx.callOptions();
     const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
     const fence = parentClaim === undefined ? [] : [parentClaim.condition];
-    return await typeContext.enqueue(job, options, {
+    const isRetried = await typeContext.enqueue(job, options, {
       task: stored,
       isCancelled,
       dueMs: isCancelled ? undefined : history.dueMs,
       extraOps: { compare: [...compare, ...fence], success },
     });
+    if (isRetried) await wakeDelivery(typeContext, id, ctx);
+    return isRetried;
   };
   if (data.size === 0) return await enqueue({ compare: [], success: [] });
   const plan = encodeJson([modRevision, name]);

@@ -119,6 +119,8 @@ export const PATHS = {
   refusedCall: "w/refused-call",
   /** See `backoff-marker.ts`. */
   idleUntil: "w/idle-until",
+  /** How long a timer has waited for a message of `tx.send`; see `delivery-waits.ts`. */
+  deliveryWait: "w/delivery-wait",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */
   firstStart: "first-start",
   delays: "w/",
@@ -282,6 +284,8 @@ export type ValueCopy =
 export interface Message {
   readonly id: string;
   readonly sentAt: number;
+  /** Set if `sentAt` is the time of a `tx.send`, whose message was stored later. */
+  readonly viaSql?: true | undefined;
   readonly value: ByteString;
 }
 

@@ -5,6 +5,9 @@ import { murmur53 } from "../../../../placement/murmur3.ts";
 
 const SUFFIX = "/tx.send";
 
+/** The stored checkpoint of a task that has delivered its message. */
+export const SENT = '"sent"';
+
 /** The label by which a purge finds the messages to the tasks that it deletes. */
 export const RECIPIENT_LABEL = "quorate.recipient";
 

@@ -5,6 +5,8 @@ import { type ChildOutcome, decodeItem, type Message, PATHS, type Step } from ".
 import { MAX_LISTED_WAITS, NEVER, type Suspension } from "../../format/task/record.ts";
 import type { StepLog } from "./step-log.ts";
 
+type Sent = Pick<Message, "sentAt" | "viaSql">;
+
 /** How a wait ends. */
 export interface Ending {
   /** When the event that ends it happened, in Unix milliseconds. */
@@ -23,6 +25,19 @@ export interface WaitConditions {
   readonly now: number;
   /** A receive may time out if it was due by then, because the mailbox has been read since. */
   readonly readAt: number;
+  /** See `overdueTimes`. */
+  readonly overdue: readonly number[];
+}
+
+/** Returns the due times of the sleeps and timeouts that are over. */
+export function overdueTimes(waits: readonly OpenWait[], now: number): number[] {
+  return waits.flatMap(({ step: { kind, dueAt = NEVER } }) => (kind !== "step" && dueAt <= now ? dueAt : []));
+}
+
+/** A message of `tx.send` gets its number late. If it was in time for a timer, it goes before a direct one that was not. */
+function overtakes(message: Sent, other: Sent, overdue: readonly number[]): boolean {
+  if (message.viaSql !== true || other.viaSql === true) return false;
+  return overdue.some((dueAt) => message.sentAt <= dueAt && dueAt < other.sentAt);
 }
 
 /** The messages of a log by name, as of its last read. */
@@ -42,11 +57,18 @@ export class MessageIndex {
     }
   }
 
-  /** Returns the path of the oldest message that no step has taken, among those from the number `from`. */
-  first(name: string, from = 0): ByteString | undefined {
+  /** Returns the path of the next message that no step has taken, among those from the number `from`. */
+  first(name: string, from = 0, overdue: readonly number[] = []): ByteString | undefined {
     const paths = this.#paths.get(PATHS.messages(name)) ?? [];
     while (paths.length > 0 && !this.#log.mailboxPaths.has(paths.at(-1) ?? "")) paths.pop();
-    return paths.findLast((path) => PATHS.numberOf(path) >= from && this.#log.mailboxPaths.has(path));
+    const isOpen = (path: ByteString): boolean => PATHS.numberOf(path) >= from && this.#log.mailboxPaths.has(path);
+    const oldest = paths.findLast(isOpen);
+    if (oldest === undefined || overdue.length === 0) return oldest;
+    const read = (path: ByteString): Message => decodeItem<Message>(path, this.#log.data.get(path) ?? "");
+    const message = read(oldest);
+    if (overdue.every((dueAt) => message.sentAt <= dueAt)) return oldest;
+    const viaSql = paths.findLast((path) => isOpen(path) && read(path).viaSql === true);
+    return viaSql !== undefined && overtakes(read(viaSql), message, overdue) ? viaSql : oldest;
   }
 }
 
@@ -66,7 +88,7 @@ export function endingsOf<Wait extends OpenWait>(
   for (const wait of waits) {
     const { step } = wait;
     if (step.kind === "receive") {
-      const path = messages.first(step.name, step.firstMessage);
+      const path = messages.first(step.name, step.firstMessage, conditions.overdue);
       if (receives.get(path)?.push(wait) === undefined) receives.set(path, [wait]);
       continue;
     }
@@ -77,7 +99,7 @@ export function endingsOf<Wait extends OpenWait>(
   for (const [path, named] of receives) {
     for (const each of endsOfReceives(named, log, path, conditions)) {
       if (each[1].fields.message === undefined) endings.push(each);
-      else if (oldest === undefined || messageNumber(each[1]) < messageNumber(oldest[1])) oldest = each;
+      else if (oldest === undefined || precedes(each[1], oldest[1], conditions.overdue)) oldest = each;
     }
   }
   if (oldest !== undefined) {
@@ -105,6 +127,15 @@ function precedeOverdueWaits<Entry extends readonly [OpenWait, Ending]>(endings:
       (step.kind === "sleep" || step.kind === "receive") && step.dueAt === step.startedAt && sentAt <= step.startedAt,
   );
   if (overdue >= 0 && overdue < position) endings.splice(overdue, 0, ...endings.splice(position, 1));
+}
+
+function precedes(ending: Ending, other: Ending, overdue: readonly number[]): boolean {
+  const [a, b] = [ending.fields.message, other.fields.message];
+  if (a !== undefined && b !== undefined) {
+    if (overtakes(a, b, overdue)) return true;
+    if (overtakes(b, a, overdue)) return false;
+  }
+  return messageNumber(ending) < messageNumber(other);
 }
 
 /** The store numbers the messages in the order of their sends, whatever the senders' clocks say. */

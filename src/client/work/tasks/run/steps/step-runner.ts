@@ -14,6 +14,7 @@ import type { StepKind } from "../../format/task/record.ts";
 import { isUnmarked } from "../../legacy/replay-options.ts";
 import { UnmarkedRun } from "../../legacy/unmarked-run.ts";
 import { isCipherError } from "../../store/task-cipher.ts";
+import { DeliveryWaits } from "../delivery-waits.ts";
 import { LostReads } from "../divergence/lost-reads.ts";
 import { PathGuard } from "../divergence/path-guard.ts";
 import { RetriedOrder } from "../divergence/retried-order.ts";
@@ -84,6 +85,7 @@ export class StepRunner implements StepCalls {
       clock: typeContext.store.clock,
       log,
       slot: parts.slot,
+      deliveries: new DeliveryWaits(parts, isClosed),
       resumedAt,
       timeoutMs: host.timeoutMs,
       isFinishing: () => this.isFinishing,

@@ -1,0 +1,210 @@
+/** The messages of `tx.send` against timeouts and failed workflows, in virtual time. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { Quorate } from "../../src/client/api/quorate.ts";
+import { NonRetryableError } from "../../src/client/work/handlers/non-retryable.ts";
+import { MAX_MAILBOX_BYTES } from "../../src/client/work/tasks/format/steps/step-format.ts";
+import { MINUTE, setUp, warningsIn } from "./sending-fixture.ts";
+
+const HOUR = 60 * MINUTE;
+
+/** Each returns the message, or null if its minute is over. */
+const WAITS = {
+  "a timeout": (_, task) => task.receive("m", { timeoutMs: MINUTE }),
+  "Promise.race": (_, task) => Promise.race([task.sleep("limit", MINUTE).then(() => null), task.receive("m")]),
+  "a race of two names": async (_, task) => {
+    const members = [task.receive("other"), task.receive("m"), task.sleep("limit", MINUTE)];
+    return (await task.race(members)) ?? null;
+  },
+};
+const timeout = WAITS["a timeout"];
+
+/** Leaves the workflow "o" suspended, without a worker. */
+async function suspended(handler, seed = 1) {
+  const fixture = setUp(seed);
+  const { world, run, orders, startWorker } = fixture;
+  const worker = startWorker(undefined, handler);
+  const order = await run(orders.submit(null, { id: "o" }));
+  await world.advance(1_000);
+  await run(worker.drain());
+  const stateOf = async (handle = order) => (await run(handle.status())).state;
+  return { ...fixture, order, stateOf, start: () => startWorker(undefined, handler) };
+}
+
+for (const [name, handler] of Object.entries(WAITS)) {
+  test(`${name}: a message in time wins without a worker, also behind others and after late direct ones`, async (t) => {
+    warningsIn(t);
+    for (const seed of [1, 2, 3]) {
+      const { world, run, order, send, start } = await suspended(handler, seed);
+      for (let at = 0; at < 20 * (seed - 1); at++) await send("o", at, { name: "filler" });
+      await send("o", "in time");
+      await world.advance(2 * HOUR);
+      if (seed > 1) for (const each of ["other", "m"]) await run(order.send(each, "late"));
+      start();
+      assert.equal(await run(order.result()), "in time");
+    }
+  });
+
+  test(`${name}: a late message loses, and nothing waits for its delivery`, async (t) => {
+    warningsIn(t);
+    for (const isPaused of [false, true]) {
+      const { world, run, order, sendings, send, start, stateOf } = await suspended(handler);
+      if (isPaused) await run(sendings.pause());
+      await world.advance(MINUTE);
+      await send("o", "late");
+      start();
+      await world.advance(5_000);
+      assert.equal(await stateOf(), "done");
+      assert.equal(await run(order.result()), null);
+    }
+  });
+}
+
+test("a large message is in time too", async () => {
+  const { world, run, order, sendings, send, start } = await suspended(timeout);
+  const large = '"'.repeat(131_000);
+  await run(sendings.pause());
+  await send("o", large);
+  start();
+  await world.advance(MINUTE + 10_000);
+  await run(sendings.resume());
+  assert.equal(await run(order.result()), large);
+});
+
+test("a timeout does not wait for another name, another workflow or a cancelled delivery", async () => {
+  const { world, run, sendings, send, start, stateOf } = await suspended(timeout);
+  await run(sendings.pause());
+  await send("o", 1, { name: "other" });
+  await send("another", 1);
+  await run((await send("o", 1)).cancel());
+  start();
+  await world.advance(MINUTE + 1_000);
+  assert.equal(await stateOf(), "done");
+});
+
+test("a timeout does not wait for a delivery that meets a full mailbox, or is behind one", async (t) => {
+  warningsIn(t);
+  const { world, run, order, send, start, stateOf } = await suspended(timeout);
+  const large = "x".repeat(250_000);
+  for (let at = 0; at < Math.floor(MAX_MAILBOX_BYTES / (large.length + 2)); at++)
+    await run(order.send("filler", large));
+  await send("o", large, { name: "filler" });
+  await send("o", "small");
+  start();
+  await world.advance(MINUTE + 1_000);
+  assert.equal(await stateOf(), "done");
+});
+
+test("a stuck delivery holds a timeout for an hour of workers' time, with warnings", async (t) => {
+  const warnings = warningsIn(t);
+  const { world, run, order, sendings, send, start, stateOf } = await suspended(timeout);
+  await run(sendings.pause());
+  const sending = await send("o", 1);
+  const worker = start();
+  await world.advance(MINUTE + 30_000);
+  assert.deepEqual(warnings(), []);
+  await world.advance(2 * MINUTE);
+  assert.match(warnings().join(), new RegExp(`task o is due, but waits .* "m" of tx.send .*${sending.id}`));
+  await run(worker.drain());
+  await world.advance(5 * HOUR);
+  start();
+  await world.advance(55 * MINUTE);
+  assert.notEqual(await stateOf(), "done");
+  await world.advance(5 * MINUTE);
+  assert.equal(await stateOf(), "done");
+  assert.equal(await run(order.result()), null);
+  assert.match(warnings().at(-1), /has waited an hour, and now ends without the message "m"/);
+});
+
+test("a plain sleep neither waits for a delivery nor looks for one, and nor does a type without tx.send", async () => {
+  for (const isSleep of [true, false]) {
+    const { world, run, orders, sendings, send, newClient } = setUp();
+    const { store } = newClient();
+    const order = await run(orders.submit(null, { id: "o" }));
+    if (isSleep) await run(sendings.pause()).then(() => send("o", 1));
+    new Quorate(store).tasks.type("order").work(isSleep ? (_, task) => task.sleep("nap", MINUTE) : timeout);
+    await world.advance(MINUTE - 1_000);
+    const [txn, requests] = [store.txn.bind(store), []];
+    store.txn = (request, options) => {
+      requests.push(JSON.stringify(request, (_, value) => (typeof value === "bigint" ? 0 : value)));
+      return txn(request, options);
+    };
+    await world.advance(2_000);
+    assert.equal((await run(order.status())).state, "done");
+    assert.notDeepEqual(requests, []);
+    assert.doesNotMatch(requests.join(), /tx\.send\/\/(g\/l|v)\/|via-sql/);
+  }
+});
+
+/** Leaves the workflow "o" failed. After a retry, it takes the messages that `options` lets it wait for. */
+async function failed(options, seed = 1) {
+  const fixture = setUp(seed);
+  const { world, run, orders, startWorker } = fixture;
+  let isDown = true;
+  const worker = startWorker(undefined, async (_, task) => {
+    await task.step("mail", () => {
+      if (isDown) throw new NonRetryableError("down");
+    });
+    return [await task.receive("m", options), await task.receive("m", options)];
+  });
+  worker.on("failed", () => undefined);
+  const order = await run(orders.submit(null, { id: "o" }));
+  await world.advance(1_000);
+  assert.equal((await run(order.status())).state, "failed");
+  // On PostgreSQL, every client looks for waiting deliveries.
+  order.typeContext.state.hasSendingMarker = true;
+  isDown = false;
+  return { ...fixture, order };
+}
+
+test("messages wait for a failed workflow at growing intervals, and its retry makes them due", async (t) => {
+  const warnings = warningsIn(t);
+  const { world, run, order, send } = await failed();
+  const [first] = [await send("o", 1), await send("o", 2)];
+  await world.advance(6 * HOUR);
+  const dueAt = async () => (await run(first.status({ details: true }))).dueAt;
+  const earlier = await dueAt();
+  await world.advance(HOUR);
+  assert.equal(Math.round(((await dueAt()) - earlier) / MINUTE), 60);
+  assert.equal(warnings().length, 1);
+  assert.match(warnings()[0], /"m" waits for the task "o" of type "order", which has failed: retry or remove/);
+  await run(order.retry());
+  await world.advance(2_000);
+  assert.deepEqual((await run(order.status())).result, [1, 2]);
+});
+
+test("a retry that overlaps the delivery's check still makes it due", async (t) => {
+  warningsIn(t);
+  for (let ms = 0; ms < 24; ms += 3) {
+    const { world, run, q, order, send } = await failed(undefined, ms + 1);
+    const [first] = [await send("o", 1), await send("o", 2)];
+    await world.advance(10 * MINUTE);
+    const { dueAt } = await run(first.status({ details: true }));
+    await world.advance(dueAt - q.store.clock.wallClock() - 12 + ms);
+    await run(order.retry());
+    await world.advance(5_000);
+    assert.deepEqual((await run(order.status())).result, [1, 2]);
+  }
+});
+
+test("the retried workflow cannot time out, even if the retry has not made the delivery due", async (t) => {
+  warningsIn(t);
+  const { world, run, orders, order, send, newClient } = await failed({ timeoutMs: 0 });
+  await send("o", 1);
+  await send("o", 2);
+  await world.advance(HOUR);
+  // This client has no inbox and no worker, so it retries as release 0.11 does.
+  await run(new Quorate(newClient().store).tasks.type(orders.name).handle("o").retry());
+  await world.advance(2_000);
+  assert.deepEqual((await run(order.status())).result, [1, 2]);
+});
+
+test("a message fails once its failed workflow is removed", async (t) => {
+  warningsIn(t);
+  const { world, run, order, send } = await failed();
+  const sending = await send("o", 1);
+  await world.advance(5 * HOUR);
+  await run(order.remove());
+  await world.advance(2_000);
+  assert.equal((await run(sending.status())).state, "failed");
+});
