@@ -10,7 +10,7 @@ import { encrypted, encryptionReport } from "../../../src/encryption/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { importLatest, LATEST, missingHistory } from "../../upgrades/releases.ts";
-import { openSchema, WAIT } from "./inbox-fixture.ts";
+import { openSchema, until, WAIT } from "./inbox-fixture.ts";
 
 async function collect(_, task) {
   const received = [];
@@ -206,5 +206,29 @@ describe("a workflow message in a transaction", { skip: missing(POSTGRES), timeo
     const sendings = await transact(async (tx) => [await tx.send(order, "m", 1), await tx.send(order, "m", "end")]);
     assert.deepEqual(await order.result(WAIT), [1]);
     for (const sending of sendings) assert.deepEqual(await sending.result(WAIT), { duplicate: false });
+  });
+
+  test(`a timeout waits for a message from ${LATEST}, whose worker can continue`, {
+    skip: missingHistory(LATEST),
+  }, async (t) => {
+    const { q, schema, connection } = await openSchema(t, server.connectionString);
+    await using old = await (await importLatest("./postgres")).connect(server.connectionString, { schema });
+    const handler = async (_, task) => [await task.receive("m", { timeoutMs: 0 }), await task.receive("end")];
+    const [orders, sendings, client] = [q.tasks.type("order"), q.tasks.type("order/tx.send"), await connection()];
+    const order = await orders.submit(null);
+    await client.query("BEGIN");
+    const sending = await old.inTransaction(client).send(old.tasks.type("order").handle(order.id), "m", 1);
+    await client.query("COMMIT");
+    await sendings.pause();
+    const worker = orders.work(handler);
+    await until("it waits", async () => (await order.status()).stage === "suspended");
+    await orders.pause();
+    await sendings.resume();
+    await sending.result(WAIT);
+    await worker.drain();
+    await orders.resume();
+    old.tasks.type("order").work(handler);
+    await order.send("end", 2);
+    assert.deepEqual(await order.result(WAIT), [1, 2]);
   });
 });
