@@ -24,6 +24,7 @@ import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
 import { sendingTasks } from "./scenarios/sending-tasks.ts";
+import { sharedRefunds } from "./scenarios/shared-refunds.ts";
 import { stableNames } from "./scenarios/stable-names.ts";
 import { endedBackoff } from "./scenarios/step-backoffs.ts";
 import { stepRecords } from "./scenarios/step-records.ts";
@@ -64,6 +65,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "settled-outcomes": settledOutcomes,
   labels,
   "failed-cleanups": failedCleanups,
+  "shared-refunds": sharedRefunds,
   "sending-tasks": sendingTasks,
   "paused-schedule": pausedSchedule,
   "stuck-saga": stuckSaga,

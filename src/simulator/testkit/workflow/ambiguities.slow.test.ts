@@ -20,3 +20,22 @@ test("accepts a write between steps, and notes that a plain retry would be refus
   });
   assert.match(notes.join("\n"), /plain retry\(\) would be refused.*keepSteps/);
 });
+
+test("tells a cleanup that is a step's function from one that only has its name", async () => {
+  for (const [isSame, expected] of [
+    [true, false],
+    [false, true],
+  ]) {
+    let hasCleanedUp = false;
+    const handler = async (_, task) => {
+      const refund = ({ key }) => void (hasCleanedUp ||= key.includes("onCancel"));
+      task.onCancel("refund", isSame ? refund : (step) => refund(step));
+      const ship = task.step("ship", () => Promise.reject(new Error("broken")), { attempts: 1 });
+      await ship.catch(() => task.step("refund", refund));
+      await task.receive("never");
+    };
+    const drive = (handle, sleep) => sleep(86_400_000).then(() => handle.cancel());
+    const { outcome } = await checkWorkflow((q) => q.tasks.define("job", handler), { input: null, drive });
+    assert.deepEqual([outcome.state, hasCleanedUp], ["cancelled", expected]);
+  }
+});

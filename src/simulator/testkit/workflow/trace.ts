@@ -2,8 +2,10 @@
  * Wraps the handlers of one run: records their steps and side effects, and kills their worker at the chosen point. The
  * promises of steps are returned untouched, because subscribing to one tells the task that the handler awaits it.
  */
+
 import { AsyncLocalStorage } from "node:async_hooks";
 import { StepPromise } from "../../../client/work/tasks/run/guesses/step-promise.ts";
+import { WRAPPED } from "../../../client/work/tasks/run/steps/cleanup-pairs.ts";
 import type { RunningStep, TaskRequest } from "../../../client/work/tasks/run/workflow-context.ts";
 import type { TaskContext } from "../../../client/work/tasks/store/task-context.ts";
 import { Observations } from "./observations.ts";
@@ -202,6 +204,7 @@ export class Trace implements Disposable {
         if (method === "step") run.onResult(call);
         return result;
       };
+      Object.assign(args[1] as StepFunction, { [WRAPPED]: given });
     }
     if (method === "effect")
       this.observed.add({ kind: "argument", subject: `${subject} of ${scope.label}`, pendingIn: scope.label }, given);

@@ -150,6 +150,8 @@ export interface Actions
   /** Replaces the numbering by the order of calls. If it throws, the call is refused and matches no step. */
   takeOccurrence?(): number;
   check(): unknown;
+  /** Called during the handler's call, once it has its number and has passed `check`. */
+  onMatch?(identity: StepIdentity, found: Step | undefined): void;
   /** Checks only a call that no earlier run has started. An error fails the task, so no `catch` can start a step for it. */
   checkNew?(): unknown;
   /** Whether the stored step with this call's number belongs to a call that this run does not make. */

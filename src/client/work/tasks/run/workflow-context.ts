@@ -207,6 +207,9 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
    * Registers a step that runs if the task is cancelled, even while it is suspended. Call it before the step that it
    * undoes. A worker replays the handler and then runs these steps in reverse order, by default with the attempts of any
    * step, but at least 5. If one fails for good, the others run and the task fails. `retry()` then repeats only those that failed.
+   *
+   * To compensate a failure too, pass the same name and the same function object to `step` in the `catch` block. The
+   * cleanup then does not run if that step has succeeded, and otherwise uses its `key`.
    */
   onCancel(this: void, name: string, run: (step: RunningStep) => unknown, options?: TaskStepOptions): void;
   /**

@@ -7,15 +7,20 @@ export interface CleanupMarker {
   readonly count: number;
   /** The position after which all steps are cleanup steps. Set once a worker has acted on the cancellation. */
   readonly startedAfter?: number | undefined;
+  /**
+   * How many cleanup steps a worker of 0.11 or earlier may have started, even without a record. They keep their own keys.
+   * Such a worker omits this number when it acts on the cancellation.
+   */
+  readonly ownKeys?: number | undefined;
 }
 
-export function encodeCleanups({ count, startedAfter }: CleanupMarker): ByteString {
-  return startedAfter === undefined ? `${count}` : `${count} ${startedAfter}`;
+export function encodeCleanups({ count, startedAfter, ownKeys }: CleanupMarker): ByteString {
+  return [count, startedAfter, ownKeys].join(" ").trimEnd();
 }
 
 export function decodeCleanups(stored: ByteString = "0"): CleanupMarker {
-  const [count = 0, startedAfter] = stored.split(" ").map(Number);
-  return { count, startedAfter };
+  const [count = 0, startedAfter, ownKeys] = stored.split(" ").map(Number);
+  return { count, startedAfter, ownKeys };
 }
 
 /** Returns the cleanup steps that have failed for good. */

@@ -203,6 +203,10 @@ export interface Step extends StepIdentity, RetryFields {
   /** How many messages the task had been sent when this receive began. */
   readonly seen?: number | undefined;
   readonly child?: TaskReference | undefined;
+  /** The number of the cleanup, among those of its name, that this step stands for; see `cleanup-pairs.ts`. */
+  readonly cleanup?: number | undefined;
+  /** For a cleanup step: the idempotency key of that step, which replaces its own. */
+  readonly sharedKey?: string | undefined;
   /** The ID of the child that this step cancels. */
   readonly cancels?: string | undefined;
   /** The message that it received, without the value. */
@@ -337,7 +341,8 @@ function idOf({ run, kind, name, occurrence }: StepIdentity): string {
 }
 
 /** Returns the idempotency key of a step, which for a call is the ID of its child. */
-export function idempotencyKey(step: StepIdentity & Pick<Step, "generation">): string {
+export function idempotencyKey(step: StepIdentity & Pick<Step, "generation" | "sharedKey">): string {
+  if (step.sharedKey !== undefined) return step.sharedKey;
   return step.generation === undefined ? idOf(step) : `${idOf(step)}:${step.generation}`;
 }
 

@@ -8,13 +8,14 @@ import { isNonRetryableError } from "../../../handlers/non-retryable.ts";
 import { endsWithin } from "../../../handlers/shutdown.ts";
 import { changedPath } from "../../format/errors.ts";
 import { decodeCleanups, encodeCleanups } from "../../format/steps/cleanup-marker.ts";
-import { PATHS } from "../../format/steps/step-format.ts";
+import { PATHS, type Step } from "../../format/steps/step-format.ts";
 import { PATH_RECHECK_MS, type PathGuard } from "../divergence/path-guard.ts";
 import type { Replay } from "../replay.ts";
 import type { Actions, StepCalls, StepHost } from "../run-parts.ts";
 import type { Scheduler } from "../scheduler.ts";
 import { describeStep, warnCleanupBlocked, warnCleanupsMissing } from "../step-warnings.ts";
 import type { RunningStep, TaskStepOptions } from "../workflow-context.ts";
+import { CleanupPairs } from "./cleanup-pairs.ts";
 import type { PendingCalls } from "./pending-calls.ts";
 import type { StepFunction, StepFunctions } from "./step-functions.ts";
 import type { StepResults } from "./step-results.ts";
@@ -30,7 +31,7 @@ export interface CleanupRunner extends AttemptRunner, Pick<StepCalls, "mark"> {
   readonly scheduler: AttemptRunner["scheduler"] & Pick<Scheduler, "wake">;
   readonly results: AttemptRunner["results"] & Pick<StepResults, "copies">;
   readonly functions: Pick<StepFunctions, "run" | "caller">;
-  readonly replay: Pick<Replay, "isBehind" | "unreached" | "unknownCall" | "ignore">;
+  readonly replay: Pick<Replay, "isBehind" | "unreached" | "unknownCall" | "ignore" | "originOf">;
   readonly guard: Pick<PathGuard, "turnOff" | "tryOtherInput" | "advice">;
   readonly pending: AttemptRunner["pending"] & Pick<PendingCalls, "isAnyAwaited">;
   containsRefusal: ((refusal: QuorateError) => boolean) | null;
@@ -40,14 +41,16 @@ export interface CleanupRunner extends AttemptRunner, Pick<StepCalls, "mark"> {
 }
 
 export class Cleanups {
+  readonly pairs: CleanupPairs;
   readonly #runner: CleanupRunner;
-  readonly #registered: Cleanup[] = [];
+  readonly #registered: (Cleanup & { readonly number: number })[] = [];
   readonly #storedCount: number;
   /** The first refusal of the replay, and then of the running cleanup step. */
   #refusal: Error | null = null;
 
   constructor(runner: CleanupRunner) {
     this.#runner = runner;
+    this.pairs = new CleanupPairs(runner.parts.log, runner.replay);
     this.#storedCount = decodeCleanups(runner.parts.log.data.get(PATHS.cleanups)).count;
   }
 
@@ -64,7 +67,8 @@ export class Cleanups {
   register(cleanup: Cleanup): void {
     // The refusal ended the earlier run here, and what follows may be the wrong branch.
     if (this.#refusal !== null) return;
-    const count = this.#registered.push({ ...cleanup, isCleanup: true });
+    const number = this.pairs.register(cleanup.name, cleanup.run);
+    const count = this.#registered.push({ ...cleanup, number, isCleanup: true });
     if (count > this.#storedCount) {
       this.#runner.mark(PATHS.cleanups, encodeCleanups({ count }));
       this.#runner.mark(PATHS.lastCleanup, this.#identify(count, cleanup.name));
@@ -76,8 +80,13 @@ export class Cleanups {
   async run(handler: () => unknown): Promise<void> {
     const runner = this.#runner;
     const { log, typeContext, delivery } = runner.parts;
-    const { count, startedAfter = log.loaded.at(-1)?.started ?? 0 } = decodeCleanups(log.data.get(PATHS.cleanups));
-    await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count, startedAfter })]]));
+    const marker = decodeCleanups(log.data.get(PATHS.cleanups));
+    const { count, startedAfter = log.loaded.at(-1)?.started ?? 0 } = marker;
+    const endedCleanups = log.loaded.filter(
+      ({ started, finished }) => started > startedAfter && finished !== undefined,
+    );
+    const { ownKeys = marker.startedAfter === undefined ? 0 : endedCleanups.length + 1 } = marker;
+    await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count, startedAfter, ownKeys })]]));
     runner.replay.ignore(({ started }) => started > startedAfter);
     const isComplete = (): boolean => this.#registered.length >= Math.max(1, count);
     runner.containsRefusal = (refusal) => {
@@ -121,22 +130,48 @@ export class Cleanups {
     void runner.host.report({ type: "replayed" });
     // A replay can get further than any run before it. The next one must finish what this one begins.
     if (cleanups.length > count)
-      await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count: cleanups.length, startedAfter })]]));
+      await log.put(new Map([[PATHS.cleanups, encodeCleanups({ count: cleanups.length, startedAfter, ownKeys })]]));
     const errors: unknown[] = [];
-    for (const cleanup of cleanups) {
+    const pairedStep = this.pairs.finder();
+    for (const [index, cleanup] of cleanups.entries()) {
+      const paired = pairedStep(cleanup.name, cleanup.number);
       try {
-        await runner.callCleanup(cleanup.name, {
-          resetsAttempts: cleanup.resetsAttempts,
-          check: () => undefined,
-          start: (step, call) =>
-            runAttempts(runner, step, call, { ...cleanup, run: (each) => this.#call(cleanup, each) }),
-        });
+        await this.#start(cleanup, paired?.isDone === true, index < ownKeys ? undefined : paired?.key);
       } catch (error) {
         if (runner.isClosed) throw error;
         errors.push(error);
       }
     }
     if (errors.length > 0) throw runner.results.copies.onThrow(errors[0]);
+  }
+
+  /**
+   * @param isDone whether a step has done its work. It is then stored as done, so that no later run calls its function.
+   * @param sharedKey replaces its own key, unless it has started
+   */
+  #start(cleanup: Cleanup, isDone: boolean, sharedKey: string | undefined): Promise<unknown> {
+    const runner = this.#runner;
+    return runner.callCleanup(cleanup.name, {
+      resetsAttempts: cleanup.resetsAttempts,
+      check: () => undefined,
+      onMatch: (_, found) => {
+        if (found !== undefined) sharedKey = found.sharedKey;
+      },
+      start: async (started, call) => {
+        const step: Step = { ...started, sharedKey };
+        if (isDone) {
+          const done = { ...step, dueAt: undefined, error: undefined };
+          return await runner.scheduler.admit(() =>
+            runner.finish(done, call, { fields: { state: "done", value: "" }, consumed: [] }),
+          );
+        }
+        await runAttempts(runner, step, call, {
+          ...cleanup,
+          ...(sharedKey !== undefined && { recordStart: true }),
+          run: (each) => this.#call(cleanup, each),
+        });
+      },
+    });
   }
 
   /** A refusal fails this step, whatever its function does with the error, and leaves the others to run. */

@@ -81,12 +81,21 @@ export class StepMethods {
 
   readonly step = (name: string, run: StepFunction["run"], given?: TaskStepOptions): Promise<unknown> => {
     let options: TaskStepOptions;
+    let cleanup: number | undefined;
     return this.#runner.call("step", name, {
       resetsAttempts: given?.resetsAttempts,
       check: () => (options = checkStep("task.step", run, given)),
       checkNew: () => checkNewStep("task.step", run, given),
+      onMatch: (identity, found) => {
+        cleanup = this.cleanups.pairs.onCall(identity, found, run, this.#runner.results.hasHandedFailure);
+      },
       start: (step, call) =>
-        runAttempts(this.#runner, step, call, { ...stepOptionsOf(this.#runner.parts.policy, options), run }),
+        runAttempts(this.#runner, step.cleanup === cleanup ? step : { ...step, cleanup }, call, {
+          ...stepOptionsOf(this.#runner.parts.policy, options),
+          // A cancellation must find its key even if the replay does not get here.
+          ...(cleanup !== undefined && { recordStart: true }),
+          run,
+        }),
     });
   };
 

@@ -198,6 +198,11 @@ export class StepResults {
     promise.fail(error);
   }
 
+  /** Whether the handler has got the error of a step or a child in this run. */
+  get hasHandedFailure(): boolean {
+    return this.#lastFailure > 0;
+  }
+
   /** Whether the handler has awaited a failure that is not stored. */
   get hasCaughtFailure(): boolean {
     for (const { call } of this.#unstored.values()) if (wasSeen(call)) return true;

@@ -384,6 +384,7 @@ export class StepRunner implements StepCalls {
     const stored = found?.state === "reset" ? undefined : found;
     // A stored wait ignores its duration.
     if (stored === undefined || kind === "step" || kind === "call") actions.check();
+    actions.onMatch?.(identity, found);
     const call = newCall(this.parts.typeContext.codec, name, actions, promise, this.scheduler.round);
     this.host.heartbeat();
     this.pending.add(promise);
