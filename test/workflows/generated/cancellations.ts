@@ -32,12 +32,14 @@ export function withCleanups(seed: number, draw: (seed: number) => Program = pro
   return { ...program, script, ...(cancelsFailed && { cancelsFailed }) };
 }
 
-export async function cancelTask(root: TaskHandle<string>, history: History): Promise<boolean> {
-  const result = await root.cancel().catch((error: QuorateError) => {
+export async function cancelTask(root: TaskHandle<string>, history: History, keepSteps = false): Promise<boolean> {
+  const result = await root.cancel(keepSteps ? { keepSteps } : undefined).catch((error: QuorateError) => {
     if (error.code !== "FAILED_PRECONDITION") throw error;
     return "refused" as const;
   });
   history.cancellations.push({ result, time: history.note(`CANCEL gives ${result}`) });
+  if (result === "refused" && history.program.cancelKeepsSteps && !keepSteps)
+    return await cancelTask(root, history, true);
   return result === true;
 }
 

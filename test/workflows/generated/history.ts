@@ -12,6 +12,7 @@ import {
   type StepWork,
 } from "../../../src/simulator/cluster/steps/script.ts";
 import { ownName, type Program } from "./program.ts";
+import { cleanupAt } from "./refunds.ts";
 
 /** One run of a handler, from the top. */
 export interface Run {
@@ -192,7 +193,7 @@ export class History {
     if (!instruction || !("name" in instruction)) return undefined;
     const { kind, name } = instruction;
     const isOwn = this.program.isExplicit && kind !== "append" && kind !== "publish";
-    return isOwn ? ownName(at.slice(at.lastIndexOf("/") + 1), name) : name;
+    return isOwn ? ownName(cleanupAt(this.program.order, at).slice(at.lastIndexOf("/") + 1), name) : name;
   }
 
   /** Whether `inner` is inside the instruction at `outer`, in the same iterations. */

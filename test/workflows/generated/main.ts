@@ -7,6 +7,7 @@ import type { History } from "./history.ts";
 import { type Library, loadLibrary, loadMemoryLibrary } from "./library.ts";
 import { inMemory, withReleases } from "./memory-cluster.ts";
 import { type Program, programOf } from "./program.ts";
+import { withRefunds } from "./refunds.ts";
 import { rewoundProgramOf } from "./rewinds.ts";
 import { check } from "./rules/index.ts";
 import { runPrograms } from "./runner.ts";
@@ -26,6 +27,7 @@ const { values: flags } = parseArgs({
     shrink: { type: "string" },
     rewinds: { type: "boolean" },
     cleanups: { type: "boolean" },
+    refunds: { type: "boolean" },
     deploys: { type: "boolean" },
     hazards: { type: "boolean" },
     cache: { type: "boolean" },
@@ -50,9 +52,10 @@ function refuse(message: string): never {
 function draw(seed: number): Program {
   const plain = flags.rewinds ? rewoundProgramOf : programOf;
   const variant = flags.hazards ? hazardousVariantOf : variantOf;
+  const cleaned = flags.cleanups ? (each: number) => withCleanups(each, plain) : plain;
   const program = (flags.deploys ? deployedVariantOf : variant)(
     seed,
-    flags.cleanups ? (each) => withCleanups(each, plain) : plain,
+    flags.refunds ? (each) => withRefunds(each, cleaned) : cleaned,
   );
   return flags.cache ? withCache(seed, program) : program;
 }

@@ -14,6 +14,7 @@ import {
   STEP_STREAM,
 } from "./history.ts";
 import { pool, queue } from "./limiters.ts";
+import { pairedAt, withLabel } from "./refunds.ts";
 import { STEP_TIMEOUT_MS } from "./source.ts";
 
 export interface Input {
@@ -42,6 +43,14 @@ export interface Host {
 /** For each member of a combinator: its position, or null if it is an async function. */
 type Members = readonly (string | null)[];
 
+type Work = (step: RunningStep) => Promise<string> | undefined;
+
+interface Refund {
+  readonly run: Work;
+  cleanup?: Work;
+  step?: Work;
+}
+
 const SNOOZE_MS = 150;
 
 export class Probe {
@@ -50,6 +59,7 @@ export class Probe {
   readonly #task: RunningTask;
   readonly #run: Run;
   readonly #limiters = { queue: queue(1), pool: pool() };
+  readonly #refunds = new Map<string, Refund>();
 
   constructor(host: Host, input: Input, task: RunningTask) {
     const { history } = host;
@@ -236,7 +246,22 @@ export class Probe {
     this.#run.end ??= { by, detail, time: this.#history.note(`${this.#run.scope} ends: ${by} ${detail}`) };
   }
 
-  work(local: string, work: StepWork): (step: RunningStep) => Promise<string> {
+  /** A refund is one function for its cleanup and its step. It does the work of the place from which it is called. */
+  work(local: string, work: StepWork): Work {
+    const { order } = this.#history.program;
+    const cleanup = pairedAt(order, local);
+    const own = this.#work(local, work);
+    if (order === undefined || withLabel(cleanup, order.refund) !== cleanup) return own;
+    const refund: Refund = this.#refunds.get(cleanup) ?? {
+      // Only a cleanup starts with a live signal after the task's was aborted.
+      run: (step) => (this.#task.signal.aborted && !step.signal.aborted ? refund.cleanup : refund.step)?.(step),
+    };
+    refund[cleanup === local ? "cleanup" : "step"] = own;
+    this.#refunds.set(cleanup, refund);
+    return refund.run;
+  }
+
+  #work(local: string, work: StepWork): Work {
     return async (step) => {
       const { key, attempt } = step;
       const at = this.position(local);

@@ -8,6 +8,7 @@ import {
   ScriptGenerator,
   TOP,
 } from "../../../src/simulator/cluster/steps/script-generator.ts";
+import type { Order } from "./refunds.ts";
 
 /** What a schema gives for the field `fee` before the handler's first run, and after it. */
 export const SCHEMAS = {
@@ -55,6 +56,9 @@ export interface Program {
   readonly faults?: readonly Fault[];
   /** Whether the operator cancels the task at its first failure, and then retries it all the same. */
   readonly cancelsFailed?: boolean;
+  /** Whether the operator repeats a refused cancellation with `keepSteps`. */
+  readonly cancelKeepsSteps?: boolean;
+  readonly order?: Order;
   /** One for each time that the task fails. `from` is a label, and is ignored if that step has not finished. */
   readonly retries?: readonly { readonly from?: number }[];
 }

@@ -14,6 +14,9 @@ const REQUIRED = new Set([
   "atCall",
   "deploys",
   "isExplicit",
+  "refund",
+  "charge",
+  "step",
 ]);
 
 /** Returns a program from which no single part can be removed. */

@@ -3,6 +3,7 @@ import { CLEANUP_FAILED } from "../cancellations.ts";
 import { executionIn, isInjected } from "../errors.ts";
 import { FINAL_STATES } from "../final-state.ts";
 import { type History, ROOT_ID, successive } from "../history.ts";
+import { pairedAt } from "../refunds.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 import { REFUSAL } from "./refusals.ts";
 
@@ -84,7 +85,10 @@ export function* cleanups(history: History): Findings {
     for (const call of last?.end?.by === "continue" ? [] : registered) {
       // After a retry, the handler may not get to that call again.
       const isDue = history.isFollowed(call) && history.retriesBetween(call.time, Infinity).length === 0;
-      if (isDue && !ran.some(({ at }) => at === call.at)) yield lost("skipped", call.at);
+      const isRefunded = executions.some(
+        ({ at, end }) => pairedAt(history.program.order, at) === call.at && end?.isSuccess,
+      );
+      if (isDue && !isRefunded && !ran.some(({ at }) => at === call.at)) yield lost("skipped", call.at);
     }
     for (const [at, group] of Map.groupBy(ran, (each) => each.at)) {
       const successes = group.filter(({ end }) => end?.isSuccess).length;

@@ -5,6 +5,7 @@ import { type Finding, type Findings, tolerated } from "./finding.ts";
 import { locks } from "./locks.ts";
 import { cancellations, snoozes, unhandled } from "./lost-work.ts";
 import { messages, requests } from "./messages.ts";
+import { refunds } from "./refunds.ts";
 import { errors, refusals } from "./refusals.ts";
 import { decisions, identity, once, path, sameNameInBothBranches } from "./replays.ts";
 import { effects, outputs } from "./writes.ts";
@@ -19,6 +20,7 @@ export const RULES: Record<string, (history: History) => Findings> = {
   requests,
   attempts,
   cleanups,
+  refunds,
   cancellations,
   snoozes,
   unhandled,

@@ -38,6 +38,8 @@ export function* cancellations(history: History): Findings {
   const { state, reason = "" } = history.tasks.get(ROOT_ID) ?? {};
   for (const { time, result } of history.cancellations) {
     if (result === "refused") {
+      if (history.program.cancelKeepsSteps && history.cancellations.at(-1)?.time === time)
+        yield broken("refused with keepSteps", `at ${time}`);
       const calls = history.ofKind(history.calls, "call", "spawn");
       const hasFailure =
         calls.length > 0 || history.executions.some(({ end, isSnooze }) => !isSnooze && !end?.isSuccess);

@@ -2,6 +2,7 @@
 import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { executionIn, isInjected } from "../errors.ts";
 import { type Decision, type Event, type History, positionIn, ROOT_ID, successive } from "../history.ts";
+import { pairedAt, withLabel } from "../refunds.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 import { REFUSAL } from "./refusals.ts";
 
@@ -50,7 +51,11 @@ export function* identity(history: History): Findings {
   }
   for (const [first, next] of successive(executions, ({ at }) => at)) {
     if (first.key !== next.key && !history.mayBeDiscarded(first, next.time)) {
-      yield broken("a key changed", `${first.at} had ${first.key}, then ${next.key}`);
+      // A worker of 0.11 gives a cleanup its own key, even if it has started with that of its step.
+      const { order, deploys } = history.program;
+      const isOlder =
+        deploys && order && withLabel(first.at, order.refund) === first.at && !first.key.includes("onCancel");
+      yield (isOlder ? tolerated : broken)("a key changed", `${first.at} had ${first.key}, then ${next.key}`);
     }
     if (
       first.key === next.key &&
@@ -61,7 +66,8 @@ export function* identity(history: History): Findings {
     }
   }
   for (const [first, next] of successive(executions, ({ key }) => key)) {
-    if (first.at !== next.at) yield broken("two steps shared a key", `${first.id} and ${next.id}`);
+    if (pairedAt(history.program.order, first.at) !== pairedAt(history.program.order, next.at))
+      yield broken("two steps shared a key", `${first.id} and ${next.id}`);
   }
   const children = runs.filter(({ taskId }) => taskId !== ROOT_ID);
   for (const [first, next] of successive(children, ({ scope }) => positionIn(scope))) {
