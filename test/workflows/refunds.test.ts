@@ -71,7 +71,7 @@ for (const [state, body, outcomes, expected] of [
   ["has failed the task", order(), [broken], [STEP, STEP]],
   ["is not reached yet", order({ first: down }), [], [CLEANUP]],
   ["is not needed", order({ ship: ignore }), [], [CLEANUP]],
-]) {
+] as const) {
   for (const recordStart of [true, false]) {
     test(`an order is refunded under one key if its catch block's step ${state} (recordStart: ${recordStart})`, async () => {
       for (const crashes of [false, true]) {
@@ -129,7 +129,7 @@ for (const [difference, body, expected] of [
     ({ step }, refund) => step("refund", refund).then(() => step("ship", broken).catch(ignore)),
     STEP,
   ],
-]) {
+] as const) {
   test(`a cleanup runs under its own key after a step with ${difference}`, async () => {
     const { cancel } = await begin((task, refund) => (task.onCancel("refund", refund), body(task, refund)));
     assert.deepEqual(await cancel(), [expected, CLEANUP]);
@@ -174,7 +174,7 @@ for (const [outcomes, expected] of [
     [ignore, broken],
     [STEP, "refund:2", "refund:2"],
   ],
-]) {
+] as const) {
   test(`of two steps for one cleanup, the last decides, which ends with ${outcomes[1].name}`, async () => {
     const body = async (task, refund) => {
       task.onCancel("refund", refund);
@@ -190,7 +190,7 @@ test("a charge that retry({ from }) repeats gets a new refund", async () => {
     [ignore, CLEANUP],
     [down, CLEANUP],
     [broken, "refund:1:1"],
-  ]) {
+  ] as const) {
     const ships = [broken, ship];
     const { task, run, settle, cancel } = await begin(order({ ship: () => ships.shift()(), rethrows: true }));
     await run(task.retry({ from: "charge" }));
@@ -230,5 +230,14 @@ test("a deploy that keeps the replay from reaching the step does not repeat it",
     task.onCancel("refund", refund);
     await task.step("new", ignore);
   });
+  assert.deepEqual(await cancel(), [STEP]);
+});
+
+test("a step that succeeds while the cancellation waits for it is not repeated", async () => {
+  const { promise, resolve } = Promise.withResolvers<void>();
+  const { task, run, settle, cancel } = await begin(order(), [() => promise]);
+  await run(task.cancel());
+  await settle();
+  resolve();
   assert.deepEqual(await cancel(), [STEP]);
 });

@@ -54,7 +54,7 @@ describe("a refund in catch and in a cleanup", { skip: missingHistory(RELEASE) }
     ["a running cleanup keeps its key", true, { refund: [down, never, down] }, [STEP, CLEANUP, CLEANUP, CLEANUP]],
     ["a cleanup ends if its step has succeeded", true, { refund: [ok, down] }, [STEP, CLEANUP]],
     ["a cleanup that has not started takes the step's key", true, { refund: [down], first: [never] }, [STEP, STEP]],
-  ]) {
+  ] as const) {
     test(`after 0.11, ${name}`, async () => {
       for (const recordStart of [true, false]) {
         const copy = Object.fromEntries(Object.entries(outcomes).map(([step, each]) => [step, [...each]]));
