@@ -9,6 +9,8 @@ import { KINDS } from "./work-kinds.ts";
 
 const numbers = (length) => Array.from({ length }, (_, n) => `${n}`);
 const ignore = () => undefined;
+const rejected = (reason) => ({ status: "rejected", reason });
+const FULFILLED = { status: "fulfilled", value: 1 };
 const never = () => new Promise(ignore);
 
 for (const [name, kind] of Object.entries(KINDS)) {
@@ -90,12 +92,32 @@ for (const [name, kind] of Object.entries(KINDS)) {
       });
     }
 
-    test("a rejection among results is stored by a task, and retried by a message", async () => {
+    test("a rejection among results is stored by a task, and fails a message", async () => {
       const { world, work, failures } = await setUp(["a", "b"]);
       work((batch) => batch.map((value) => (value === "a" ? 1 : { status: "rejected", reason: "no" })));
       await world.advance(8_000);
       assert.equal((await failures()).length, name === "tasks" ? 0 : 1);
     });
+
+    for (const [what, entryOf, expected, reason] of [
+      ["alone is not retried", () => rejected("no"), [1], /complete\(result\).*reason: no$/],
+      ["beside an error is not retried", (value) => (value === "a" ? new Error("e") : rejected("no")), [1], /complete/],
+      ["beside a fulfilled entry is retried", (value) => (value === "a" ? FULFILLED : rejected("no")), [1, 2], /no/],
+      ["in an error is retried", () => rejected(new Error("no")), [1, 2], /Error: no/],
+      ["as a promise's rejection is retried", () => Promise.reject("no"), [1, 2], /no/],
+    ] as const) {
+      test(`a reason that is a string ${what}`, async () => {
+        const { world, work, failures } = await setUp(["a", "b"]);
+        const attempts = [];
+        work((batch, items) => {
+          if (batch.includes("b")) attempts.push(items[batch.indexOf("b")].attempt);
+          return batch.map(entryOf);
+        });
+        await world.advance(8_000);
+        assert.deepEqual(attempts, expected);
+        assert.ok((await failures()).some((text) => reason.test(text)));
+      });
+    }
 
     test("Promise.allSettled reports rejections that are not errors", async () => {
       const { world, work, failures } = await setUp(["a", "b"]);

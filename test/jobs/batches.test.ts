@@ -46,7 +46,7 @@ for (const [name, kind] of Object.entries(KINDS)) {
         ok: () => 1,
         error: () => new Error("e"),
         rejected: () => Promise.reject(new Error("r")),
-        settled: () => ({ status: "rejected", reason: "s" }),
+        settled: () => ({ status: "rejected", reason: new Error("s") }),
         final: () => new NonRetryableError("final"),
         later: () => new SnoozeError(3_000),
       };

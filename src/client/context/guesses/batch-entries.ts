@@ -3,23 +3,24 @@
  * form is `complete()` or `fail()` of each item.
  *
  * A result that is taken for a rejection is retried, and its reason is stored as the error. A rejection that is taken for a
- * result is stored whole. A message stores no result, so in doubt it is retried.
+ * result is stored whole. A message stores no result, so its entry is never taken for one. A reason that is a string is
+ * typical of a result, so that entry is retried only if a `fulfilled` one is beside it.
  */
 import { isError } from "../../../errors.ts";
 
 type Entry = PromiseSettledResult<unknown>;
 
-export interface GuessedEntries {
-  readonly entries: readonly Entry[];
-  /** Whether the handler may have meant something else. */
-  readonly isDoubtful: boolean;
+/** An entry that may be a result or a rejection. Its item must be neither done nor retried. */
+export interface AmbiguousEntry {
+  readonly status: "ambiguous";
+  readonly reason: string;
 }
 
 /** @param awaited the outcome of awaiting each entry */
-export function unwrapSettled(awaited: readonly Entry[], storesResults: boolean): GuessedEntries {
+export function unwrapSettled(awaited: readonly Entry[], storesResults: boolean): readonly (Entry | AmbiguousEntry)[] {
   const values = awaited.flatMap((entry) => (entry.status === "fulfilled" ? [entry.value] : []));
   const settled = values.filter(looksSettled);
-  if (settled.length === 0) return { entries: awaited, isDoubtful: false };
+  if (settled.length === 0) return awaited;
   const results = values.filter(
     (value) => value !== undefined && value !== null && !isError(value) && !looksSettled(value),
   );
@@ -27,9 +28,14 @@ export function unwrapSettled(awaited: readonly Entry[], storesResults: boolean)
   const hasErrors = values.length < awaited.length || values.some(isError);
   const mayBeResults = settled.every((entry) => entry.status === "rejected" && !isError(entry.reason));
   const areResults = storesResults && mayBeResults && (hasOwnStatus || (results.length > 0 && !hasErrors));
-  const unwrap = (entry: Entry): Entry =>
-    entry.status === "fulfilled" && looksSettled(entry.value) ? entry.value : entry;
-  return { entries: areResults ? awaited : awaited.map(unwrap), isDoubtful: mayBeResults || hasOwnStatus };
+  if (areResults) return awaited;
+  const hasFulfilled = settled.some(({ status }) => status === "fulfilled");
+  return awaited.map((entry) => {
+    if (entry.status !== "fulfilled" || !looksSettled(entry.value)) return entry;
+    const { value } = entry;
+    const isAmbiguous = !hasFulfilled && value.status === "rejected" && typeof value.reason === "string";
+    return isAmbiguous ? { status: "ambiguous", reason: value.reason } : value;
+  });
 }
 
 function looksSettled(value: unknown): value is Entry {

@@ -2,7 +2,7 @@
 import { isError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../../context/error-message.ts";
-import { mayListFailures, unwrapSettled } from "../../../context/guesses/batch-entries.ts";
+import { type AmbiguousEntry, mayListFailures, unwrapSettled } from "../../../context/guesses/batch-entries.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
 import { NonRetryableError } from "../non-retryable.ts";
 import type { BatchSettings } from "./options.ts";
@@ -49,9 +49,7 @@ export async function outcomesOf<Item>(
     if (isError(returned)) throw returned;
     if (!Array.isArray(returned))
       return mayListFailures(returned) ? unmatched("returned a collection that is not an array") : forAll("result");
-    const { entries, isDoubtful } = unwrapSettled(await Promise.allSettled(returned), settings.storesResults);
-    if (isDoubtful) warnAboutShape(settings);
-    const outcomes = entries.map(outcomeOf);
+    const outcomes = unwrapSettled(await Promise.allSettled(returned), settings.storesResults).map(outcomeOf);
     if (outcomes.length !== count) return unmatched(`returned ${outcomes.length} entries for ${count} items`);
     const isReordered = given.length === count && given.some((item, at) => item !== items[at]);
     return isReordered ? unmatched("reordered its items instead of a copy") : outcomes;
@@ -60,18 +58,16 @@ export async function outcomesOf<Item>(
   }
 }
 
-function outcomeOf(settled: PromiseSettledResult<unknown>): ItemOutcome {
+function outcomeOf(settled: PromiseSettledResult<unknown> | AmbiguousEntry): ItemOutcome {
+  if (settled.status === "ambiguous") {
+    const problem =
+      'the batch handler returned an entry with the status "rejected", which may be a result or come from ' +
+      "Promise.allSettled(), so it is not retried: call complete(result), ack() or fail(error) on each item instead. " +
+      `Its reason: ${settled.reason}`;
+    return { type: "error", value: new NonRetryableError(problem) };
+  }
   if (settled.status === "rejected") return { type: "error", value: settled.reason };
   return { type: isError(settled.value) ? "error" : "result", value: settled.value };
-}
-
-function warnAboutShape({ source, clock }: BatchSettings): void {
-  logOf(clock).warnOnce(
-    `${source}: the batch handler returned an entry with the status "rejected" or "fulfilled", which may be a ` +
-      "result or come from Promise.allSettled(); call complete(result), ack() or fail(error) on each item instead",
-    "QUORATE_BATCH",
-    `${source}: shape`,
-  );
 }
 
 /** For an error or a method call that no item can record. */
