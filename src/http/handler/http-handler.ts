@@ -82,16 +82,23 @@ export function httpHandler<In = unknown, Out = unknown>(
     }
     if (step === undefined) refuseInStep(task);
     const key = keyOfCall(task, target, step === undefined ? { input } : { key: step.key });
-    const outcome = await post(key);
-    if (outcome.kind === "done") {
-      keyCheck.onCompleted(key, step ?? task);
-      return outcome.result as Out;
+    // Without a third argument, another input has another key.
+    const onFailure = step && keyCheck.admit(task, key, input);
+    try {
+      return resultOf(await post(key), endpoint.name) as Out;
+    } catch (error) {
+      onFailure?.();
+      throw error;
     }
-    if (outcome.kind === "failed") throw errorOf(outcome, endpoint.name);
-    throw errorOf(
-      failure("the endpoint responded with 202, but cannot call back: set the option callback", false),
-      endpoint.name,
-    );
   };
   return Object.defineProperty(handler, SINGLE_ENDPOINT, { value: true });
+}
+
+function resultOf(outcome: ResponseOutcome, endpoint: string): unknown {
+  if (outcome.kind === "done") return outcome.result;
+  if (outcome.kind === "failed") throw errorOf(outcome, endpoint);
+  throw errorOf(
+    failure("the endpoint responded with 202, but cannot call back: set the option callback", false),
+    endpoint,
+  );
 }

@@ -4,11 +4,12 @@
  * Calls are not numbered, because a replay skips those in finished steps, and concurrent ones have no fixed order.
  */
 import { createHash } from "node:crypto";
+import type { StepScope } from "../../client/context/guesses/step-scope.ts";
+import { runRefused } from "../../client/work/tasks/format/ambiguity.ts";
 import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
 import type { Attempt } from "../../client/work/tasks/worker/attempt/attempt.ts";
 import { attemptOf } from "../../client/work/tasks/worker/attempt/handler-context.ts";
 import { runIdOf } from "../../client/work/tasks/worker/attempt/run-id.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
 
 /** What tells a call from the task's other calls. */
 export type CallIdentity = { readonly key: string } | { readonly input: unknown };
@@ -41,24 +42,49 @@ export function refuseInStep(task: RunningTask): void {
   );
 }
 
-/** Warns about two calls with one key. */
+/** A call that is in flight or has succeeded. */
+interface SentCall {
+  readonly input: string;
+  /** The attempts of steps that may have made it. */
+  readonly steps: readonly StepScope[];
+}
+
+/** Refuses a second input under one key, because the service would skip it, and respond with the first one's result. */
 export class KeyCheck {
   readonly #endpoint: string;
-  readonly #completed = new WeakMap<object, Set<string>>();
+  /** By run and key. */
+  readonly #sent = new WeakMap<object, Map<string, Set<SentCall>>>();
 
   constructor(endpoint: string) {
     this.#endpoint = endpoint;
   }
 
-  /** @param caller the context of the step or the task */
-  onCompleted(key: string, caller: object): void {
-    const keys = this.#completed.get(caller) ?? new Set();
-    if (keys.has(key)) {
-      warnOnce(
-        `httpHandler: ${this.#endpoint} got two calls with one idempotency key, and may skip the second: give each its own step, or its own { key } as the third argument`,
-        "QUORATE_HTTP_HANDLER",
-      );
+  /**
+   * Records a call before it is sent. Returns the function to call if it fails.
+   * @throws QuorateError `INVALID_ARGUMENT`, after it has ended the task's run
+   */
+  admit(task: RunningTask, key: string, input: unknown): () => void {
+    const attempt = attemptOf(task) as Partial<Attempt<unknown>>;
+    const byKey = this.#sent.get(attempt) ?? new Map<string, Set<SentCall>>();
+    const calls = byKey.get(key) ?? new Set();
+    this.#sent.set(attempt, byKey.set(key, calls));
+    const call = { input: digest([input]), steps: attempt.steps?.functions.possibleCallers ?? [] };
+    for (const earlier of calls) {
+      // A step's next attempt repeats its call, perhaps with a new timestamp.
+      if (earlier.steps.some(({ state }) => state !== "running" && state !== "done")) calls.delete(earlier);
+      else if (earlier.input !== call.input) this.#refuse(attempt);
     }
-    this.#completed.set(caller, keys.add(key));
+    calls.add(call);
+    return () => void calls.delete(call);
+  }
+
+  #refuse(attempt: Partial<Attempt<unknown>>): never {
+    const error = runRefused(
+      `httpHandler: two calls of ${this.#endpoint} have different inputs and one idempotency key, so the second was not sent. ` +
+        "Give each its own step, or its own { key } as the third argument",
+    );
+    if (!attempt.steps) attempt.abort?.(error);
+    else if (!attempt.steps.isClosed) attempt.steps.onError(error);
+    throw error;
   }
 }

@@ -84,13 +84,46 @@ test("equal long jobs of one task have their own keys", async (t) => {
   assert.deepEqual(pattern(), [0, 1, 1]);
 });
 
-test("calls that may share a key get a warning", async (t) => {
+test("a third argument without a key gets a warning", async (t) => {
   const [warned, { send }] = [warnings(t), await service(t)];
+  await work(t, (_, task) => send(3, task, { key: 3 })).run();
+  assert.match(warned().join(), /third argument is ignored/);
+});
+
+const inTurn = async (call) => [await call(1), await call(2)];
+
+for (const [name, calls] of Object.entries({
+  "in one step": (send, task) => task.step("pay", (step) => inTurn((input) => send(input, task, step))),
+  "at once": (send, task) => task.step("pay", (step) => Promise.all([1, 2].map((input) => send(input, task, step)))),
+  "in two steps": (send, task) => inTurn((input) => task.step("pay", () => send(input, task, { key: "k" }))),
+  "without steps": (send, task) => inTurn((input) => send(input, task, { key: "k" })),
+})) {
+  test(`a second input under one key ${name} is not sent, and fails the task despite a catch`, async (t) => {
+    const inputs = [];
+    const { send } = await service(t, (_, { input }) => [204, void inputs.push(input)]);
+    let [runs, compensations] = [0, 0];
+    const { run } = work(
+      t,
+      (_, task) => (runs++, calls(send, task).catch(() => task.step("undo", () => compensations++))),
+    );
+    await assert.rejects(run(), { code: "TASK_FAILED", message: /different inputs and one idempotency key/ });
+    assert.deepEqual([inputs.includes(2), runs, compensations], [false, 1, 0]);
+  });
+}
+
+test("a key takes the same input again, and another after its call or its step has failed", async (t) => {
+  const { send, pattern } = await service(t, (_, { input }) => [input === "bad" ? 500 : 204]);
   await work(t, async (_, task) => {
-    await task.step("b", async (step) => [await send(1, task, step), await send(2, task, step)]);
-    await send(3, task, { key: 3 });
+    await task.step("same", (step) => inTurn(() => send(1, task, step)));
+    await task.step("corrected", (step) => send("bad", task, step).catch(() => send("good", task, step)));
+    for (const third of [(step) => step, () => ({ key: "k" })]) {
+      await task.step("repeated", async (step) => {
+        await send(step.attempt, task, third(step));
+        assert.equal(step.attempt, 2);
+      });
+    }
   }).run();
-  assert.match(warned().join("\n"), /two calls.*\n.*third argument is ignored/);
+  assert.deepEqual(pattern(), [0, 0, 2, 2, 4, 4, 6, 6]);
 });
 
 test("an error that is empty, or beside a result, completes the task", async (t) => {

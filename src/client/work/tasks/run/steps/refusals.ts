@@ -13,7 +13,7 @@ export interface RefusalsParts {
   readonly parts: StepRunnerParts;
   readonly host: Pick<StepHost, "postpone">;
   readonly scheduler: Pick<Scheduler, "perform">;
-  readonly functions: Pick<StepFunctions, "caller" | "runningScopes" | "timedOut">;
+  readonly functions: Pick<StepFunctions, "caller" | "possibleCallers" | "runningScopes" | "timedOut">;
   readonly results: Pick<StepResults, "wasCaught" | "storeFailures">;
   readonly isClosed: () => boolean;
   readonly isCleaning: () => boolean;
@@ -60,14 +60,13 @@ export class Refusals {
    */
   refuseInNewStep(problem: (step: string) => string): void {
     const { functions, parts, scheduler, isClosed } = this.#run;
-    const { caller, runningScopes } = functions;
-    if (caller.is === "handler") return;
-    const steps = (caller.is === "step" ? [caller.step] : [...runningScopes]).map(({ source }) => source);
+    const steps = functions.possibleCallers.map(({ source }) => source);
+    if (steps[0] === undefined) return;
     const wasStarted = parts.log.loaded.some(
       ({ kind, name, occurrence }) =>
         kind === "step" && steps.some((each) => each.step === name && each.occurrence === occurrence),
     );
-    if (steps[0] === undefined || (wasStarted && !parts.log.data.has(PATHS.refusedCall))) return;
+    if (wasStarted && !parts.log.data.has(PATHS.refusedCall)) return;
     const error = runRefused(problem(steps[0].step));
     if (!isClosed()) {
       scheduler.perform(parts.log.put(new Map([[PATHS.refusedCall, ""]])));

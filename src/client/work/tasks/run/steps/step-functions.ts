@@ -84,6 +84,13 @@ export class StepFunctions {
     return caller.is === "unknown" ? this.isAnyRunning || caller.ended !== undefined : caller.is === "step";
   }
 
+  /** The running functions that may be the caller. */
+  get possibleCallers(): StepScope[] {
+    const { caller } = this;
+    if (caller.is === "handler") return [];
+    return caller.is === "step" ? [caller.step] : [...this.#runningScopes];
+  }
+
   get runningScopes(): ReadonlySet<StepScope> {
     return this.#runningScopes;
   }
