@@ -35,15 +35,17 @@ export class HoldScope<Call extends object> {
     }
   }
 
-  /** Returns an acquisition that is held around `call`, if there is one. */
-  around(call: Call): ScopedAcquisition | undefined {
-    for (const run of this.#runs?.get(call) ?? []) if (run.isHeld) return run;
+  /** Returns the acquisitions that are held around `call`. */
+  around(call: Call): ScopedAcquisition[] {
+    const runs = this.#runs?.get(call);
+    const held = [...(runs ?? [])].filter(({ isHeld }) => isHeld);
     for (const group of [this.handler.group, ...(this.#earlierGroups ?? [])]) {
       for (const each of group?.held ?? []) {
-        if (!each.isRun && each.step === undefined && each.parent?.isHeld !== true) return each;
+        const { isRun, step, parent } = each;
+        if (!isRun && step === undefined && (parent?.isHeld !== true || runs?.has(parent) === true)) held.push(each);
       }
     }
-    return undefined;
+    return held;
   }
 
   /** Calls `listener` whenever the handler is granted an acquisition, until it is replaced. */

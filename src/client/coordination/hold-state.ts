@@ -148,8 +148,11 @@ export class HoldState {
 export type AssignHold = <H extends Pick<HeldLock, "signal"> | null>(hold: H, parts?: Iterable<HeldLock>) => H;
 
 /** Call this before an acquisition's first `await`, and pass the acquired hold to the result. See `HoldScope`. */
-export function startAcquisition({ detached }: HoldOptions): AssignHold {
-  const acquisition = detached === true ? null : beginAcquisition();
+export function startAcquisition(
+  { detached }: HoldOptions,
+  kind: "lock" | "readWriteLock" | "semaphore" = "lock",
+): AssignHold {
+  const acquisition = detached === true ? null : beginAcquisition(kind === "semaphore");
   return (hold, parts) => {
     if (hold !== null)
       acquisition?.grant(

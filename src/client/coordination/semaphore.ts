@@ -118,7 +118,7 @@ export class Semaphore {
   /** Waits until enough permits are free and all earlier waiters have been served. */
   async acquire(rawOptions: AcquireOptions = {}): Promise<Permit> {
     const { permits = 1, ...options } = checkOptions("semaphore.acquire", rawOptions, this.#acquireSpec);
-    const assign = startAcquisition(options);
+    const assign = startAcquisition(options, "semaphore");
     const acquiring = withSession(this.#source, { ...options, label: this.#queue.description }, (session, ctx) =>
       withWaiterLimit(this.#queue, ctx, async () => {
         const joined = await this.#join(session, permits, ctx);
@@ -140,7 +140,7 @@ export class Semaphore {
    */
   async tryAcquire(rawOptions: AcquireOptions = {}): Promise<Permit | null> {
     const { permits = 1, ...options } = checkOptions("semaphore.tryAcquire", rawOptions, this.#acquireSpec);
-    const assign = startAcquisition(options);
+    const assign = startAcquisition(options, "semaphore");
     const waiter = await withSession(
       this.#source,
       { ...options, label: this.#queue.description },

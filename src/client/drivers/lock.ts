@@ -58,13 +58,13 @@ export class BackendLock {
 
   async acquire(given?: AcquireOptions): Promise<HeldLock> {
     const options = this.#checked("acquire", given);
-    const assign = startAcquisition(options);
+    const assign = startAcquisition(options, this.#settings.kind);
     return assign(await this.#acquire(options));
   }
 
   async tryAcquire(given?: AcquireOptions): Promise<HeldLock | null> {
     const options = this.#checked("tryAcquire", given);
-    const assign = startAcquisition(options);
+    const assign = startAcquisition(options, this.#settings.kind);
     const hold = await this.#runtime.call(this.#settings.description, bounded(options), (ctx) =>
       this.#try(this.#demand(options, false), ctx),
     );
@@ -74,7 +74,7 @@ export class BackendLock {
   async run<T>(use: (lock: HeldLock) => Promise<T>, options?: AcquireOptions): Promise<T> {
     is.callback(use, `${this.#settings.kind}.run`, "use");
     options = this.#checked("run", options);
-    const assign = startAcquisition(options);
+    const assign = startAcquisition(options, this.#settings.kind);
     return await whileHeld(assign(await this.#acquire(options)), use);
   }
 

@@ -19,6 +19,7 @@ test("programs keep the rules with each hazard, and reach its refusal or its rep
   const reached = histories.flatMap(({ program, isPostponed, failures, holds, executions }) => [
     isPostponed && (program.change?.kind ?? "unlisted"),
     failures.some(({ text }) => text.includes("holds the lock")) && "refused wait",
+    failures.some(({ text }) => text.includes("was released after the step")) && "refused step",
     executions.some(
       ({ attempt, time }) => attempt > 1 && holds.some((hold) => hold.time < time && time < hold.end?.time),
     ) &&
@@ -27,6 +28,6 @@ test("programs keep the rules with each hazard, and reach its refusal or its rep
   ]);
   assert.deepEqual(
     new Set(reached.filter(Boolean)),
-    new Set(["added", "removed", "unlisted", "refused wait", "locked backoff"]),
+    new Set(["added", "removed", "unlisted", "refused wait", "refused step", "locked backoff"]),
   );
 });

@@ -40,10 +40,11 @@ function withUnlistedClass(program: Program, random: SeededRandom): Program {
   return inserted(program, random, { kind: "try", label: LABEL, body, test: "unlisted", ...branches });
 }
 
-/** A spawned child has begun before its result is awaited, so that wait is not refused. */
+/** A spawned child has begun before its result is awaited, so that wait is not refused. An explicit program locks single steps. */
 function withLock(program: Program, random: SeededRandom): Program {
   const lockable = program.script.filter(
-    (each) => !instructionsIn([each]).some(({ kind }) => kind === "spawn") && !(program.isExplicit && waits(each)),
+    (each) =>
+      !instructionsIn([each]).some(({ kind }) => kind === "spawn") && (!program.isExplicit || each.kind === "step"),
   );
   const locked = lockable.filter(() => random.bernoulli(0.7)).map(({ label }) => label);
   return { ...program, locked, hasRate: random.bernoulli(0.6) };

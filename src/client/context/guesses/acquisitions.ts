@@ -31,6 +31,8 @@ export class ScopedAcquisition {
   readonly handler: HandlerContext;
   /** Those that have not ended. A multi-lock has several. */
   readonly holds: Set<ScopedHold> = new Set();
+  /** Whether it is a semaphore's. */
+  readonly isPermit: boolean;
   isRun = false;
   /** The step in whose async context it was requested. */
   readonly step: StepScope | undefined = currentStep();
@@ -38,8 +40,9 @@ export class ScopedAcquisition {
   parent: ScopedAcquisition | null = enclosingRun();
   #group: AcquisitionGroup | null;
 
-  constructor(handler: HandlerContext) {
+  constructor(handler: HandlerContext, isPermit: boolean) {
     this.handler = handler;
+    this.isPermit = isPermit;
     this.#group = handler.group ??= { held: new Set(), onGranted: null };
   }
 
@@ -90,10 +93,10 @@ export function runWithoutHolder<T>(run: () => T): T {
 }
 
 /** Returns null outside a handler. */
-export function beginAcquisition(): ScopedAcquisition | null {
+export function beginAcquisition(isPermit: boolean): ScopedAcquisition | null {
   const context = currentScope().holder as HandlerContext | ScopedAcquisition | undefined;
   if (context === undefined) return null;
-  return new ScopedAcquisition(context instanceof ScopedAcquisition ? context.handler : context);
+  return new ScopedAcquisition(context instanceof ScopedAcquisition ? context.handler : context, isPermit);
 }
 
 /** Runs the callback of the `run()` that has acquired `hold`. */

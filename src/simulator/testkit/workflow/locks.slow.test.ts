@@ -16,3 +16,15 @@ test("a lock around several steps is reported, and one around each is not", asyn
   });
   assert.equal((await checkWorkflow(each, { input: null })).outcome.state, "done");
 });
+
+test("without strict, a lock around several steps fails after a crash, and a permit is only a note", async () => {
+  const around = (lockOf) => (q) =>
+    q.tasks.define("credit", (_, task) => lockOf(q).run(() => step(task, "read").then(() => step(task, "write"))));
+  const check = (lockOf) => checkWorkflow(around(lockOf), { input: null, strict: false });
+  await assert.rejects(
+    check((q) => q.lock("account")),
+    { code: "WORKFLOW_DIFFERS", message: /lock "account" was released after the step "read"/ },
+  );
+  const { notes } = await check((q) => q.semaphore("account", { permits: 2 }));
+  assert.match(notes.join(), /semaphore "account" is held around the steps/);
+});

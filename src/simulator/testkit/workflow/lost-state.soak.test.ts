@@ -158,11 +158,11 @@ passes(
   "cancelled",
 );
 const SHARED_LOCK =
-  'the lock "account" is held around the steps "a" and "b", but a crash or a drain between them lets another holder in';
+  'the semaphore "account" is held around the steps "a" and "b", but a crash or a drain between them lets another holder in';
 passes(
-  "a lock around steps, and a compensation",
+  "a permit around steps, and a compensation",
   async (task, { q, record }) => {
-    await using _lock = await q.lock("account").acquire();
+    await using _permit = await q.semaphore("account", { permits: 1 }).acquire();
     try {
       await task.step("a", () => 1);
       await task.step("b", () => Promise.reject(new Error("declined")));

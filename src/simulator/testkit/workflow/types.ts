@@ -27,7 +27,7 @@ export interface WorkflowCheckOptions<In, Out, Messages extends TaskMessages = T
   readonly deploy?: DefineWorkflow<In, unknown>;
   /**
    * Also rejects if a new process changes a step's result or omits a side effect, even one as harmless as
-   * `{ cached: true }`. With false, only if a value becomes `undefined`, `null` or `NaN`, and a lock around several
+   * `{ cached: true }`. With false, only if a value becomes `undefined`, `null` or `NaN`, and a permit around several
    * steps is only a note. Default: true.
    */
   readonly strict?: boolean;

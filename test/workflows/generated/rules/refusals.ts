@@ -48,6 +48,9 @@ function ambiguousForm(history: History, text: string, isPlain: boolean): string
   const { script, locked = [] } = history.program;
   if (text.includes("holds the lock") && script.some((each) => locked.includes(each.label) && waits(each)))
     return "a wait under a lock";
+  const beforeRelease = /lock ".*?" was released after the step "(.*?)"/.exec(text)?.[1];
+  if (beforeRelease !== undefined && wasReplayedUnderLock(history, beforeRelease))
+    return "a step under a lock that was taken again";
   if (!text.includes("may belong to the handler")) return null;
   if (history.executions.some(({ work }) => work.isImplicit)) return "a write on the task in or beside a step";
   const writes = [...history.ofKind(history.effects, "effect"), ...history.ofKind(history.calls, "append", "publish")];
@@ -59,6 +62,16 @@ function ambiguousForm(history: History, text: string, isPlain: boolean): string
       .some(({ at }) => !history.results.some((each) => each.run === run && each.at === at && each.time < time)),
   );
   return isBesideStep ? "a write of the handler beside a step" : null;
+}
+
+/** Whether a run has called a step of this name under a lock, after its function had run in an earlier run. */
+function wasReplayedUnderLock(history: History, name: string): boolean {
+  return history.calls.some(
+    ({ at, run, time }) =>
+      history.nameAt(at) === name &&
+      history.holds.some((hold) => hold.run === run && hold.time < time && time < (hold.end?.time ?? Infinity)) &&
+      history.executions.some((each) => each.at === at && each.time < run.time),
+  );
 }
 
 /** A parent's retry gives its failed child a plain one, even with `from`. The worker refuses that if the child was still running. */

@@ -42,9 +42,14 @@ export const lockedSteps: Scenario = {
       await work("write")();
     };
     const use = async (hold: { readonly signal: AbortSignal }): Promise<void> => {
+      let hasRead = false;
+      const checkedWrite: typeof write = (step) => {
+        if (!hasRead && !hold.signal.aborted) instance.problems.push("it wrote what another acquisition had read");
+        return write(step);
+      };
       try {
-        await task.step("read", work("read"));
-        await task.step("write", write, { retry: () => 50 });
+        await task.step("read", () => ((hasRead = true), work("read")()));
+        await task.step("write", checkedWrite, { retry: () => 50 });
       } finally {
         const reasons = [task, hold].map(({ signal }) => String(signal.reason));
         if (reasons.some((reason) => reason.includes("is suspended"))) instance.problems.push("it was suspended");
@@ -60,11 +65,13 @@ export const lockedSteps: Scenario = {
     await suspend();
     return true;
   },
-  // A wait begins only if the lock is lost by then.
-  outcome: /^true$|^TASK_FAILED .*cannot begin while the handler holds the lock/,
-  notes: /^(read )+(write )+$/,
-  *check({ variant, outcome }) {
-    if (variant % 3 !== 0 && outcome?.text !== "true") yield "it was refused without a wait under the lock";
+  // A wait begins only if the lock is lost by then. A run that ends between the two steps fails the task.
+  outcome: /^true$|^TASK_FAILED .*(cannot begin while the handler holds the lock|was released after the step "read")/,
+  notes: /^(read )+(write )*$/,
+  *check({ variant, outcome, notes }) {
+    if (!outcome?.text.includes("was released") && notes.at(-1)?.text !== "write") yield "it has not written";
+    if (variant % 3 !== 0 && outcome?.text.includes("cannot begin"))
+      yield "it was refused without a wait under the lock";
   },
 };
 

@@ -39,13 +39,17 @@ export class PendingCalls {
   }
 
   lockAround(promise: StepPromise<unknown>): ScopedAcquisition | undefined {
+    return this.locksAround(promise)[0];
+  }
+
+  locksAround(promise: StepPromise<unknown>): readonly ScopedAcquisition[] {
     return this.#holds.around(promise);
   }
 
   /** A lock whose holder cannot release it before one of the calls settles. */
   get blockedLock(): ScopedAcquisition | undefined {
     for (const promise of this.#promises) {
-      const lock = this.#holds.around(promise);
+      const lock = this.lockAround(promise);
       if (lock !== undefined && promise.isAwaited) return lock;
     }
     return undefined;

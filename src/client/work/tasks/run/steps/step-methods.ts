@@ -23,6 +23,7 @@ import { Cleanups } from "./cleanups.ts";
 import { DeployGuards } from "./deploy-guards.ts";
 import { knownOptions } from "./known-options.ts";
 import { messageActions } from "./message-check.ts";
+import { ReplayedLocks } from "./replayed-locks.ts";
 import { requestActions } from "./requests.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { runAttempts, STEP } from "./step-retries.ts";
@@ -68,10 +69,12 @@ export class StepMethods {
   readonly cleanups: Cleanups;
   readonly #runner: StepRunner;
   readonly #guards: DeployGuards;
+  readonly #locks: ReplayedLocks;
 
   constructor(runner: StepRunner) {
     this.#runner = runner;
     this.#guards = new DeployGuards(runner);
+    this.#locks = new ReplayedLocks(runner);
     this.cleanups = new Cleanups(runner);
   }
 
@@ -82,21 +85,35 @@ export class StepMethods {
   readonly step = (name: string, run: StepFunction["run"], given?: TaskStepOptions): Promise<unknown> => {
     let options: TaskStepOptions;
     let cleanup: number | undefined;
-    return this.#runner.call("step", name, {
+    let stored: Step | undefined;
+    const { lastResult } = this.#runner.replay;
+    const promise = this.#runner.call("step", name, {
       resetsAttempts: given?.resetsAttempts,
       check: () => (options = checkStep("task.step", run, given)),
       checkNew: () => checkNewStep("task.step", run, given),
       onMatch: (identity, found) => {
         cleanup = this.cleanups.pairs.onCall(identity, found, run, this.#runner.results.hasHandedFailure);
       },
-      start: (step, call) =>
-        runAttempts(this.#runner, step.cleanup === cleanup ? step : { ...step, cleanup }, call, {
+      start: (step, call) => {
+        const resolved = {
           ...stepOptionsOf(this.#runner.parts.policy, options),
           // A cancellation must find its key even if the replay does not get here.
           ...(cleanup !== undefined && { recordStart: true }),
           run,
-        }),
+        };
+        const mayRun = (): boolean => this.#locks.admits(name, call.promise, lastResult);
+        return runAttempts(
+          this.#runner,
+          step.cleanup === cleanup ? step : { ...step, cleanup },
+          call,
+          resolved,
+          mayRun,
+        );
+      },
+      onStored: (step) => void (stored = step),
     });
+    if (stored?.finished !== undefined) this.#locks.onReplay(stored, promise);
+    return promise;
   };
 
   readonly sleep = (

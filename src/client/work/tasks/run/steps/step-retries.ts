@@ -70,6 +70,7 @@ export async function runAttempts(
   started: Step,
   call: Call,
   given: StepFunction & ResolvedStepOptions,
+  mayRun?: () => boolean,
 ): Promise<void> {
   const { scheduler, results, functions, parts, activity } = runner;
   const { clock, random } = parts.typeContext.store;
@@ -95,6 +96,7 @@ export async function runAttempts(
       dueAt ??= started.startedAt;
       continue;
     }
+    if (mayRun?.() === false) return;
     activity.onFunctionCalled(started, clock.now());
     if (!recordsStart && step.failures === undefined) results.onUnrecordedStart(step);
     const outcome = await functions.run(step, call.promise, given, runner.tracer).catch((error: unknown) => {
