@@ -7,6 +7,7 @@ import { MAX_MAILBOX_BYTES } from "../../src/client/work/tasks/format/steps/step
 import { MINUTE, setUp, warningsIn } from "./sending-fixture.ts";
 
 const HOUR = 60 * MINUTE;
+const textOf = (request) => JSON.stringify(request, (_, value) => (typeof value === "bigint" ? 0 : value));
 
 /** Each returns the message, or null if its minute is over. */
 const WAITS = {
@@ -126,7 +127,7 @@ test("a plain sleep neither waits for a delivery nor looks for one, and nor does
     await world.advance(MINUTE - 1_000);
     const [txn, requests] = [store.txn.bind(store), []];
     store.txn = (request, options) => {
-      requests.push(JSON.stringify(request, (_, value) => (typeof value === "bigint" ? 0 : value)));
+      requests.push(textOf(request));
       return txn(request, options);
     };
     await world.advance(2_000);
@@ -137,11 +138,12 @@ test("a plain sleep neither waits for a delivery nor looks for one, and nor does
 });
 
 /** Leaves the workflow "o" failed. After a retry, it takes the messages that `options` lets it wait for. */
-async function failed(options, seed = 1) {
-  const fixture = setUp(seed);
-  const { world, run, orders, startWorker } = fixture;
+async function failed(options) {
+  const fixture = setUp();
+  const { world, run, orders, newClient } = fixture;
+  const { store } = newClient();
   let isDown = true;
-  const worker = startWorker(undefined, async (_, task) => {
+  const worker = new Quorate(store).tasks.type("order").work(async (_, task) => {
     await task.step("mail", () => {
       if (isDown) throw new NonRetryableError("down");
     });
@@ -154,7 +156,7 @@ async function failed(options, seed = 1) {
   // On PostgreSQL, every client looks for waiting deliveries.
   order.typeContext.state.hasSendingMarker = true;
   isDown = false;
-  return { ...fixture, order };
+  return { ...fixture, order, store };
 }
 
 test("messages wait for a failed workflow at growing intervals, and its retry makes them due", async (t) => {
@@ -173,18 +175,24 @@ test("messages wait for a failed workflow at growing intervals, and its retry ma
   assert.deepEqual((await run(order.status())).result, [1, 2]);
 });
 
-test("a retry that overlaps the delivery's check still makes it due", async (t) => {
+test("a retry between the delivery's check and its snooze still makes it due", async (t) => {
   warningsIn(t);
-  for (let ms = 0; ms < 24; ms += 3) {
-    const { world, run, q, order, send } = await failed(undefined, ms + 1);
-    const [first] = [await send("o", 1), await send("o", 2)];
-    await world.advance(10 * MINUTE);
-    const { dueAt } = await run(first.status({ details: true }));
-    await world.advance(dueAt - q.store.clock.wallClock() - 12 + ms);
-    await run(order.retry());
-    await world.advance(5_000);
-    assert.deepEqual((await run(order.status())).result, [1, 2]);
-  }
+  const { world, run, order, send, store } = await failed();
+  await send("o", 1);
+  await send("o", 2);
+  await world.advance(10 * MINUTE);
+  const [txn, snoozing] = [store.txn.bind(store), Promise.withResolvers()];
+  store.txn = async (request, options) => {
+    if (/"put","request":\{"key":"task\/order\/tx\.send\/\/d\//.test(textOf(request))) {
+      snoozing.resolve();
+      await new Promise((resolve) => store.clock.after(500, resolve));
+    }
+    return await txn(request, options);
+  };
+  await run(snoozing.promise);
+  await run(order.retry());
+  await world.advance(5_000);
+  assert.deepEqual((await run(order.status())).result, [1, 2]);
 });
 
 test("the retried workflow cannot time out, even if the retry has not made the delivery due", async (t) => {

@@ -50,6 +50,8 @@ describe("the timeouts of workflows that get tx.send", { skip: missing(POSTGRES)
 
   for (const seed of SEEDS) {
     test(`a message wins if it is committed in time, and loses if it is late, seed ${seed}`, async (t) => {
+      // Late messages are reported.
+      t.mock.method(process, "emitWarning", () => undefined);
       const random = new SeededRandom(seed);
       const below = (limit) => random.uint32() % limit;
       const { q, open, transact } = await openSchema(t, server.connectionString);
@@ -89,7 +91,12 @@ describe("the timeouts of workflows that get tx.send", { skip: missing(POSTGRES)
         const retrying = sleep(retryMs).then(() => fails && repaired.add(order.id) && order.retry());
         await sleep(sendMs);
         const calledAt = Date.now();
-        await transact((tx) => tx.send(order, "paid", at), { end: isCommitted ? "COMMIT" : "ROLLBACK" });
+        const send = async (tx) => {
+          // These delay the payment's delivery.
+          for (let note = 0; note < plan.notes; note++) await tx.send(order, "note", note);
+          await tx.send(order, "paid", at);
+        };
+        await transact(send, { end: isCommitted ? "COMMIT" : "ROLLBACK" });
         const committedAt = Date.now();
         await retrying;
         return { order, at, plan, calledAt, committedAt };
@@ -102,6 +109,7 @@ describe("the timeouts of workflows that get tx.send", { skip: missing(POSTGRES)
         sendMs: below(2_500),
         retryMs: below(3_000),
         isCommitted: below(8) > 0,
+        notes: below(5),
       }));
       const fates = await Promise.all(plans.map(fateOf)).finally(() => (isRunning = false));
       await deploys;
