@@ -194,7 +194,7 @@ for (const [index, [kind]] of PLANTED.entries()) {
   });
 }
 
-test("every rule has a planted bug, here or in refusals.slow.test.ts, or finds one of 0.10 in cleanups.slow.test.ts", () => {
+test("every rule has a planted bug, here or in refusals.slow.test.ts, or finds one of a release in cleanups.slow.test.ts or refunds.slow.test.ts", () => {
   const planted = [
     ...PLANTED.map(([kind]) => kind.split(":")[0]),
     "refusals",
@@ -203,6 +203,7 @@ test("every rule has a planted bug, here or in refusals.slow.test.ts, or finds o
     "unhandled",
     "snoozes",
     "cancellations",
+    "refunds",
   ];
   assert.deepEqual(new Set(planted), new Set(Object.keys(RULES)));
 });
