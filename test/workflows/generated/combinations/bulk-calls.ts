@@ -32,10 +32,17 @@ async function change(operator: Operator, type: TypeName, method: Method, filter
   // If the call took time, workers have changed tasks too.
   if (trial.now === start) {
     const changed = before.filter(({ id, state }) => after.get(id) !== state).length;
+    // A cancellation does not count the children of selected parents, and takes the running workflows that only back off.
+    const roots = before.filter(({ id }) => !id.includes(":call:"));
+    const fewest = Math.max(roots.length, Math.min(1, before.length));
+    const addsBackoffs = selection.stage === undefined && ![selection.state].flat().includes("running");
+    const mayBackOff = all.filter(({ state }) => addsBackoffs && state === "running");
     const isTrue =
       method === "retryFailed"
         ? count === changed
-        : count === Math.min(limit, before.length) && (method === "cancelAll" || count === gone.length);
+        : method === "cancelAll"
+          ? count >= Math.min(limit, fewest) && count <= before.length + mayBackOff.length
+          : count === Math.min(limit, before.length) && count === gone.length;
     if (!isTrue) trial.report(`counts: ${method} returned a wrong number`, `${detail}; ${changed} changed`);
   }
   if (count > 128) trial.use("many tasks");
