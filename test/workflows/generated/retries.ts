@@ -51,13 +51,17 @@ async function attempt(root: TaskHandle<string>, history: History, { options, ..
 }
 
 /** Returns the retry that `text` recommends, for the last run that started before the time `before`. */
-function advised({ runs, executions }: History, text: string, before: number): Choice | null {
+function advised(history: History, text: string, before: number): Choice | null {
+  const { runs, executions } = history;
   const selector = ADVICE.exec(text)?.[1];
   const run = runs.findLast(({ taskId, time }) => taskId === ROOT_ID && time < before);
   if (selector === undefined || run === undefined || text.includes("its child")) return null;
-  // The advised step has failed, so it did not end before the first one that failed began.
-  const first = executions.find(({ end }) => end?.isSuccess !== true);
   const from = JSON.parse(selector);
+  // Only the refusal under a lock advises a step that has succeeded. Any other did not end before the first failed one began.
+  const isUnderLock = text.includes("was released after the step");
+  const first = executions.find(({ at, end }) =>
+    isUnderLock ? history.nameAt(at) === from.name : end?.isSuccess !== true,
+  );
   return { isAdvised: true, options: { from }, from: { run, time: from.kind === "step" ? (first?.time ?? 0) : 0 } };
 }
 
