@@ -86,6 +86,8 @@ export class QuorateError extends Error {
    * Calls that time out within 100 ms of each other share a read.
    */
   declare readonly holder?: LockHolder;
+  /** On an error that has ended the wait of a task type's `run`, such as `TIMEOUT`: the ID of the task, which continues. */
+  declare readonly taskId?: string;
 
   constructor(code: ErrorCode, status: GrpcStatus, message: string, options: QuorateErrorOptions = {}) {
     super(message, options.cause === undefined ? undefined : { cause: options.cause });

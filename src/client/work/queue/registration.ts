@@ -90,13 +90,14 @@ export class Registration {
 
   #onRegistered(): void {
     const { queue, window, starts, partitions } = this.#options;
-    const { layout, description, isEager, limit, sharedSlots, lastAttempt, sessions } = queue;
+    const { layout, description, eagerStarts, limit, sharedSlots, lastAttempt, sessions } = queue;
     const revisions = this.#entry?.revisions ?? null;
     partitions.wakeAll(sessions.store.clock.now());
     // An eager start checks no limit.
-    if (isEager !== true || (limit ?? sharedSlots) !== undefined || lastAttempt <= 1 || revisions === null) return;
+    if ((limit ?? sharedSlots) !== undefined) return;
+    if (eagerStarts === undefined || lastAttempt <= 1 || revisions === null) return;
     const names = { batcher: this.batcher, layout, description, consumerId: this.#consumerId };
-    const options = { ...names, ...revisions, ...this.#receiver, window, starts };
+    const options = { ...names, ...revisions, ...this.#receiver, window, starts, takesAll: eagerStarts === "all" };
     this.#eager = new EagerConsumer(options, this.#options.eagerConsumers);
   }
 }

@@ -92,10 +92,15 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
       !(await this.#submitStored(stored, withDelay("task.send: start", given, this.#now), { success })).duplicate;
   }
 
-  async submit(input: In, options: SubmitOptions, extraOps: CommitWith): Promise<TaskHandle<Out, In, Messages>> {
-    options = checkSubmission("tasks.submit", options, !("success" in extraOps), this.#now);
-    const stored = this.#store("tasks.submit", input);
-    if (this.#options.schema !== undefined) await this.#validate("tasks.submit", stored);
+  async submit(
+    input: In,
+    options: SubmitOptions,
+    extraOps: CommitWith,
+    call = "tasks.submit",
+  ): Promise<TaskHandle<Out, In, Messages>> {
+    options = checkSubmission(call, options, !("success" in extraOps), this.#now);
+    const stored = this.#store(call, input);
+    if (this.#options.schema !== undefined) await this.#validate(call, stored);
     if (input instanceof StoredInput && "success" in extraOps) return await this.#submitCopy(stored, options, extraOps);
     try {
       return await this.#submitStored(stored, options, extraOps);
@@ -425,14 +430,18 @@ function taskWrites(
   assert(change !== null, "a submission replaces a task that is neither failed nor pending");
   const { compare, success, messageKey, wakeKeys } = change;
   // Retries, and submissions with other writes such as a schedule's, are left to any worker.
-  const mayStartEagerly = affinity === undefined && task.record === null && extraOps.success.length === 0;
+  const { isAwaited = false } = extraOps;
+  const mayStartEagerly =
+    affinity === undefined && task.record === null && (isAwaited || extraOps.success.length === 0);
+  const onEagerStart = (claim: Claim): void => {
+    // A parent gets the outcome from its mailbox.
+    if (parent === undefined) typeContext.state.completions.localRuns.add(id, claim);
+  };
   return {
     compare: [...compare, ...(extraOps.compare ?? [])],
     // A single attempt is counted by a start write, just before its handler.
-    onEagerStart:
-      mayStartEagerly && attempts !== 1
-        ? (claim: Claim): void => typeContext.state.completions.localRuns.add(id, claim)
-        : undefined,
+    onEagerStart: mayStartEagerly && attempts !== 1 ? onEagerStart : undefined,
+    isAwaited,
     success: [...success, ...extraOps.success],
     onResponses: extraOps.onResponses,
     ...(messageKey !== undefined && { deferred: { key: messageKey, wakeKeys } }),
@@ -454,7 +463,7 @@ function sendOptions(
     };
   return {
     isPlaintext: !isInputStored && ciphertextOf(input) === undefined && !codec.cipher.encryption?.decryptOnly,
-    ...(parent === undefined && hasSteps === undefined ? {} : { isHidden: true }),
+    ...(hasSteps === undefined ? {} : { isHidden: true }),
     // A waiting parent counts towards `maxLength`, so parents that fill their children's queue could never finish.
     ...(parent === undefined ? {} : { ignoresMaxLength: true }),
     ...(key === undefined ? {} : { headers: { [TASK_HEADER]: id } }),

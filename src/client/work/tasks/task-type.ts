@@ -51,6 +51,7 @@ import { ResultLeases } from "./store/result-leases.ts";
 import { type CodecsByType, JOB, separateSchema, TaskCodec } from "./store/task-codec.ts";
 import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
 import type { TaskTypeState } from "./store/type-state.ts";
+import { submitAndWait } from "./submit-and-wait.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
 import type { Handler } from "./worker/attempt/attempt.ts";
 import { attemptRulesOf } from "./worker/attempt/task-message.ts";
@@ -154,6 +155,19 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
    */
   submit(input: In, options: SubmitOptions = {}): Promise<TaskHandle<Out, NoInfer<In>, Messages>> {
     return this.submitWith(input, options, { success: [] });
+  }
+
+  /**
+   * Submits a task and returns its result. If this client has a worker of the type with a free handler, and no other task
+   * is waiting for it, the task starts there at once. Otherwise any worker takes it from the queue.
+   * `timeoutMs` and `signal` cover the whole call. They end the wait, but do not cancel the task.
+   * @throws QuorateError the errors of `submit` and `TaskHandle.result`. A `TIMEOUT` or `ABORTED` has a `taskId` if the
+   * task was submitted.
+   */
+  run(input: In, options: SubmitOptions = {}): Promise<Out> {
+    const submit = (checked: SubmitOptions) =>
+      this.#submitter.submit(input, checked, { success: [], isAwaited: true }, "tasks.run");
+    return submitAndWait(this.#typeContext, submit, options);
   }
 
   /** @internal Rejects with `REQUEST_TOO_LARGE` if `submit` would, because of the length of the ID or key. */

@@ -51,8 +51,8 @@ export interface ClaimOptions {
   readonly concurrency?: number | undefined;
   /** Set for a batch handler, in place of the prefetch count. */
   readonly batchCapacity?: number | undefined;
-  /** Lets this client's sends claim messages for the consumer (`../eager/eager-consumer.ts`). */
-  readonly isEager?: boolean;
+  /** Which of this client's sends may claim their messages for the consumer (`../eager/eager-consumer.ts`). Default: none. */
+  readonly eagerStarts?: "all" | "awaited" | undefined;
   /** Claims only once the buffer runs low, so that small claims do not compete with start writes. */
   readonly claimsInBulk?: boolean;
   readonly settings?: AnnouncedSettings;

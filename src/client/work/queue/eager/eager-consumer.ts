@@ -33,6 +33,8 @@ export interface EagerConsumerOptions {
   readonly modifiedAt: number;
   readonly window: Pick<PrefetchWindow, "acquire" | "release">;
   readonly starts: Starts;
+  /** Whether it also takes the messages whose senders do not await their outcomes. */
+  readonly takesAll: boolean;
   /** Returns null unless the consumer has nothing to claim, and more than `reserved` free handlers. */
   readonly idle: (reserved: number) => IdlePartitions | null;
   readonly accept: (message: ClaimedMessage) => void;
@@ -46,6 +48,7 @@ const RETRY_MS = 1_000;
 const MAX_TRANSACTIONS = 2;
 
 export class EagerConsumer {
+  readonly takesAll: boolean;
   readonly #options: EagerConsumerOptions;
   readonly #all: Set<EagerConsumer>;
   /** The writes that have reserved a handler. The promises never reject. */
@@ -57,6 +60,7 @@ export class EagerConsumer {
 
   /** @param all the consumers that the client's sends use. It has this one until `close`. */
   constructor(options: EagerConsumerOptions, all: Set<EagerConsumer>) {
+    this.takesAll = options.takesAll;
     this.#options = options;
     this.#revision = options.modifiedAt;
     this.#all = all;

@@ -333,7 +333,7 @@ export class Sender {
       const { key, wakeKeys, wakeHint } = entry;
       const eager =
         onEagerStart !== undefined && wakeHint !== null
-          ? this.#startEagerly({ partition, key, value }, onEagerStart, (op) =>
+          ? this.#startEagerly({ partition, key, value }, extra.isAwaited === true, onEagerStart, (op) =>
               batcher.add({ request: { compare, success: [...success, op], failure }, guard }, ctx),
             )
           : null;
@@ -371,6 +371,7 @@ export class Sender {
   /** Calls `send` with an operation that claims the message for a waiting consumer of this client. Returns null if there is none. */
   #startEagerly(
     message: ReadyMessage,
+    isAwaited: boolean,
     onClaim: NonNullable<ExtraOps["onEagerStart"]>,
     send: (op: RequestOp) => Promise<WriteResult>,
   ): Promise<WriteResult> | null {
@@ -378,7 +379,7 @@ export class Sender {
     // Sends in flight commit first, so the claim's conditions see their wake-ups. They would miss those of the same batch.
     if (sending !== 1 && batcher !== null && batcher.writesWaiting > 0 && !endsWithEagerStart) return null;
     for (const consumer of this.#state.eagerConsumers) {
-      const sent = consumer.trySend(message, send, onClaim, sending - 1);
+      const sent = isAwaited || consumer.takesAll ? consumer.trySend(message, send, onClaim, sending - 1) : null;
       if (sent !== null) return sent;
     }
     return null;

@@ -14,6 +14,8 @@ export interface ExtraOps {
   readonly success: readonly RequestOp[];
   /** Permits an eager start (`../eager/eager-consumer.ts`), and is called with its claim. */
   readonly onEagerStart?: ((claim: Claim) => void) | undefined;
+  /** Set if the sender only waits for the outcome. An eager start then needs no consumer that takes all messages. */
+  readonly isAwaited?: boolean | undefined;
   /** Gets the responses of a successful `send`, unless they were lost. */
   readonly onResponses?: ((responses: readonly ResponseOp[]) => void) | undefined;
   /** Gets the revision of a successful `send`. */

@@ -93,6 +93,8 @@ export interface StepRunnerParts {
   readonly slot: RunSlot | undefined;
   /** Whether the run occupies a slot of its type, its key or a `SharedLimit`, which it cannot lend. */
   readonly holdsLimitSlot?: (() => boolean) | undefined;
+  /** False under a concurrency or rate limit, and in the task's last attempt. */
+  readonly mayStay?: (() => boolean) | undefined;
   readonly retryLimits?: RetryLimits | undefined;
   readonly onStepFailed?: ((event: TaskStepFailed) => void) | undefined;
   readonly onStepDone?: ((name: string) => void) | undefined;

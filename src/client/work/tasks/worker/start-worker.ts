@@ -3,6 +3,7 @@
 import { refuseInReplay } from "../../../context/replay-guard.ts";
 import { taskMetrics } from "../../../telemetry/task-metrics.ts";
 import { Tickets } from "../../queue/claims/tickets.ts";
+import type { ClaimOptions } from "../../queue/delivery/consumer-options.ts";
 import type { Queue } from "../../queue/queue.ts";
 import type { Job } from "../format/task/record.ts";
 import { untracedStateCheck } from "../legacy/untraced-state.ts";
@@ -40,10 +41,11 @@ export function startWorker<Out>(
   );
   const tickets = perKey.fair === true ? new Tickets(typeContext.layout) : undefined;
   const sharedSlots = options.sharedLimit?.slotsFor(typeContext.type, concurrency, batch?.size);
+  const eagerStarts: ClaimOptions["eagerStarts"] = options.eagerStart === true ? "all" : "awaited";
   const claiming = {
     concurrency: batch?.capacity ?? concurrency,
     batchCapacity: batch?.capacity,
-    isEager: options.eagerStart === true && batch === null,
+    eagerStarts: batch === null ? eagerStarts : undefined,
     claimsInBulk: (sharedStarts || attempts === 1) && batch === null,
     // A transaction cannot write a key twice, so further offers would delay the registrations of a client's other workers.
     settings: { encoded: encodeSettings(own), offersRecord: typeContext.settings.role !== "worker" },

@@ -60,6 +60,7 @@ export interface TaskWorkerOptions {
   /**
    * Starts a task that this client submits directly on this worker, if it has a free handler and no other task is waiting
    * for it; default false. This lowers the latency, but other workers get fewer of this client's tasks.
+   * `run()` does this without the option.
    */
   readonly eagerStart?: boolean;
   /** A limit on running tasks that this worker shares with others of its process, of any type. It turns off `eagerStart`. */

@@ -20,9 +20,12 @@ import { warnChildNeedsSlot } from "../step-warnings.ts";
 import type { ChildHandle, RunningStep } from "../workflow-context.ts";
 import { CHILD, type ChildType, childTypeOf, startChild } from "./children.ts";
 import { knownOptions } from "./known-options.ts";
+import type { PendingCalls } from "./pending-calls.ts";
 import { type AttemptRunner, runAttempts } from "./step-retries.ts";
 
 export interface ChildRunner extends AttemptRunner, Pick<StepCalls, "call" | "onError"> {
+  readonly pending: Pick<PendingCalls, "lockAround" | "isOnly">;
+  readonly mayStay: boolean;
   wait(step: Step, call: Call): void;
   trackSubmission(submission: Promise<unknown>): void;
 }
@@ -50,7 +53,9 @@ export function callChild(
     const { heldKey, typeContext } = runner.parts;
     if (heldKey !== undefined && options?.key === heldKey && type.typeContext.type === typeContext.type)
       warnChildNeedsSlot(typeContext, name);
-    const starting = startChild(runner.parts, step, { type, input, options: options ?? {}, isSpawned });
+    // The children of a fan-out take the queue, which spreads them over the workers.
+    const startsLocally = (): boolean => runner.pending.isOnly(call.promise) && runner.mayStay;
+    const starting = startChild(runner.parts, step, { type, input, options: options ?? {}, isSpawned, startsLocally });
     runner.trackSubmission(starting);
     // A cached run retains its open calls, and their inputs do not count toward its size.
     input = undefined;

@@ -47,6 +47,8 @@ interface Submission {
   readonly input: unknown;
   readonly options: ChildOptions;
   readonly isSpawned: boolean;
+  /** Whether the child may start in this process. Ask only once the handler has had time to await it or make other calls. */
+  readonly startsLocally: () => boolean;
 }
 
 /** A call whose child exists. `ending` is set if the child has finished without reporting it. */
@@ -128,7 +130,7 @@ function failedWith(step: Step, { id }: TaskReference, record: FinishedRecord | 
 async function submit(
   parent: Parent,
   started: Step,
-  { type, input, options, isSpawned }: Submission,
+  { type, input, options, isSpawned, startsLocally }: Submission,
 ): Promise<Started> {
   const { typeContext, delivery, log } = parent;
   const child = { type: type.typeContext.type, id: idempotencyKey(started) };
@@ -139,6 +141,7 @@ async function submit(
     type.submit(input, { ...options, labels: inherited, id: child.id }, origin, {
       compare: [delivery.condition],
       success: [put],
+      isAwaited: startsLocally(),
     }),
   );
   if (isWritten) return { step, ending: null };

@@ -38,6 +38,11 @@ export class PendingCalls {
     return [...this.#promises].some(({ isAwaited }) => isAwaited);
   }
 
+  /** Whether the handler awaits this call, and has no other. */
+  isOnly(promise: StepPromise<unknown>): boolean {
+    return this.#promises.size === 1 && this.#promises.has(promise) && promise.isAwaited;
+  }
+
   lockAround(promise: StepPromise<unknown>): ScopedAcquisition | undefined {
     return this.locksAround(promise)[0];
   }

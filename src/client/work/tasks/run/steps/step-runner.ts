@@ -180,6 +180,11 @@ export class StepRunner implements StepCalls {
     return this.parts.delivery.held && startsSteps(this.host.runState);
   }
 
+  /** Whether the run may wait in this process. It must block no other task, and survive a child that crashes the process. */
+  get mayStay(): boolean {
+    return this.#stage === "running" && this.parts.mayStay?.() === true && this.pending.blockedLock === undefined;
+  }
+
   /** Whether the handler has returned, and its result may have to wait for the retries of steps that it has not awaited. */
   get isFinishing(): boolean {
     return this.#stage === "finishing" && this.activity.hasBackedOff;

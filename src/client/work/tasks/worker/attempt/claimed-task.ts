@@ -50,7 +50,7 @@ import { readResumed } from "./cached-claim.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
-import { holdsLimitSlot, retryLimitsOf } from "./retry-limits.ts";
+import { holdsLimitSlot, isLimited, retryLimitsOf } from "./retry-limits.ts";
 import { TaskJournal } from "./task-journal.ts";
 import { HeldMessage } from "./task-message.ts";
 
@@ -288,6 +288,7 @@ export class ClaimedTask {
       policy: { steps: this.#parts.steps, attempts: this.#attempts, retry: this.#parts.retry },
       slot: this.slot,
       holdsLimitSlot: () => holdsLimitSlot(this.#parts, key),
+      mayStay: () => this.attemptsUsed < this.maxAttempts && !isLimited(this.#parts, key),
       retryLimits: retryLimitsOf(this.#parts, key),
       completions: this.completions,
       delivery: this.delivery,

@@ -21,3 +21,9 @@ export function holdsLimitSlot({ perType, sharedSlots, overrides }: TaskWorkerPa
   if (sharedSlots !== undefined || perType?.concurrency !== undefined) return true;
   return key !== undefined && overrides.limitsOf(key).concurrency !== undefined;
 }
+
+/** Whether a concurrency or rate limit applies to the task. */
+export function isLimited(worker: TaskWorkerParts, key: string | undefined): boolean {
+  if (holdsLimitSlot(worker, key) || worker.perType?.rate !== undefined) return true;
+  return key !== undefined && worker.overrides.limitsOf(key).rate !== undefined;
+}
