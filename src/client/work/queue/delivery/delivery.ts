@@ -266,7 +266,9 @@ export class Delivery<T = unknown> {
 
   /** @internal Like `write`, for operations that move the message to a partition that shares the claim. Settle it only afterwards. */
   writeMove(partition: number, operations: readonly RequestOp[]): Promise<void> {
-    const { layout, message } = this.#parts;
+    const { layout, message, count } = this.#parts;
+    // The move creates the message's key anew, and `mayHaveCrashed` ignores an older count. So this write repeats the count.
+    count.isCounted = false;
     const stored = { ...message.stored, envelope: { ...message.stored.envelope, l: partition } };
     return this.rewrite(stored, operations, layout.message(partition, stored.envelope.p, message.messageId));
   }
