@@ -34,7 +34,12 @@ test("workflows that have crashed after their first step take their last attempt
 test("workflows that were handed over are no suspects", async () => {
   const untilAborted = (task: RunningTask) =>
     new Promise((_, reject) => task.signal.addEventListener("abort", () => reject(task.signal.reason)));
-  assert.equal(await resumedAtOnce(untilAborted, ({ worker }) => worker.drain({ timeoutMs: 100 })), 2);
+  assert.equal(
+    await resumedAtOnce(untilAborted, ({ worker }) =>
+      assert.rejects(worker.drain({ timeoutMs: 100 }), { code: "TIMEOUT" }),
+    ),
+    2,
+  );
 });
 
 test("workflows that were suspended when their worker crashed are no suspects", async () => {

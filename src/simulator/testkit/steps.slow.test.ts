@@ -47,3 +47,17 @@ test("a week of sleeps, receive timeouts and children is skipped, with and witho
   for (const task of tasks) await assertTook(task, WEEK);
   assert.ok(events < 100_000, `${events} events`);
 });
+
+test("run() returns a result, and its timeout follows the cluster's clock", async () => {
+  await using cluster = await testCluster({ members: 1, clock: "manual" });
+  const type = (await cluster.connect()).tasks.define(
+    "job",
+    async (ms: number, task) => (await task.sleep("pause", ms), ms),
+  );
+  type.start();
+  assert.equal(await cluster.play(type.run(WEEK)), WEEK);
+  const from = cluster.now;
+  await assert.rejects(cluster.play(type.run(WEEK, { id: "1", timeoutMs: HOUR })), { code: "TIMEOUT", taskId: "1" });
+  assert.ok(Math.abs(cluster.now - from - HOUR) < 2_000, String(cluster.now - from));
+  assert.equal(await cluster.play(type.handle("1").result()), WEEK);
+});

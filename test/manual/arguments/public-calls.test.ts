@@ -165,6 +165,7 @@ const CALLS: readonly (readonly [Call, string])[] = [
     "attempts runMs startMs heartbeatMs keepMs maxLength retry.baseMs perKey.concurrency perKey.rate.limit",
   ],
   [(o) => tasks.submit(null, o), "timeoutMs delayMs queueMs priority after join"],
+  [(o) => tasks.run(null, o), "timeoutMs delayMs queueMs priority after join"],
   [(o) => tasks.work(noop, o), "concurrency"],
   [(o) => tasks.list(o).next(), "timeoutMs limit state"],
   [(o) => tasks.handle("t").progress(o).next(), "signal"],

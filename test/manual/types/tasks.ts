@@ -17,6 +17,12 @@ const resize = q.tasks.define("resize", ({ width }) => String(width), {
 });
 const ping = q.tasks.define("ping", () => undefined);
 
+typeOf(await remind.run({ at: new Date() }, { id: "a", timeoutMs: 1_000 })).is<number>(true);
+typeOf(await resize.run({})).is<string>(true);
+typeOf(await q.tasks.type<string, boolean>("check").run("a")).is<boolean>(true);
+// @ts-expect-error The input is a reminder.
+await remind.run("tomorrow");
+
 // Worker events have the handler's result type.
 remind.start().on("completed", ({ result }) => typeOf(result).is<number>(true));
 resize.work(() => "").on("completed", ({ result }) => typeOf(result).is<string>(true));

@@ -83,6 +83,62 @@ describe(`tasks beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
     });
   }
 
+  for (const oldOnes of ["children", "parents"]) {
+    test(`children in the ordinary partition report to their parent if released workers run the ${oldOnes}`, async () => {
+      const world = new MemoryWorld();
+      const run = (promise) => world.runUntil(promise);
+      const old = new (await importLatest("./core")).Quorate(world.client().store);
+      const q = new current.Quorate(world.client().store);
+      const runs: string[] = [];
+      const kinds = ["plain", "steps", "fails", "receives", "waits", "unclaimed"];
+      const child = async (kind, task) => {
+        if (kind === "steps") return await task.step("only", () => (runs.push(kind), kind));
+        if (kind === "receives") return await task.receive("go");
+        runs.push(kind);
+        if (kind === "fails" && runs.indexOf(kind) === runs.length - 1) throw new Error("injected failure");
+        if (kind === "waits") await new Promise((resolve) => task.signal.addEventListener("abort", resolve));
+        return kind;
+      };
+      const parent = (client) => async (kind, task) => {
+        const type = client.tasks.type("child");
+        if (kind !== "receives")
+          return await task.call("c", type, kind, { attempts: 1, ...(kind === "unclaimed" && { delayMs: 60_000 }) });
+        const spawned = await task.spawn("c", type, kind);
+        await spawned.send("go", kind);
+        return await spawned.result();
+      };
+      // A current worker submits the children.
+      const first = q.tasks.define("parent", parent(q)).start({ concurrency: 6 });
+      await run(q.tasks.type("parent").submitAll(kinds.map((id) => ({ input: id, id }))));
+      await world.advance(2_000);
+      if (oldOnes === "parents") {
+        await run(first.drain());
+        old.tasks
+          .define("parent", parent(old))
+          .start()
+          .on("failed", () => undefined);
+      } else first.on("failed", () => undefined);
+      (oldOnes === "children" ? old : q).tasks
+        .define("child", child)
+        .start({ concurrency: 6 })
+        .on("failed", () => undefined);
+      await world.advance(2_000);
+      const handle = (id) => old.tasks.type("parent").handle(id);
+      await assert.rejects(run(handle("fails").result()), { code: "TASK_FAILED" });
+      await run(handle("fails").retry());
+      for (const id of kinds.slice(0, 4)) assert.equal(await run(handle(id).result()), id);
+      for (const id of kinds.slice(4)) await run(handle(id).cancel());
+      await world.advance(5_000);
+      const { done, cancelled } = await run(old.tasks.type("child").counts());
+      assert.deepEqual([done, cancelled, runs.toSorted()], [4, 2, ["fails", "fails", "plain", "steps", "waits"]]);
+      const keys = await run(Array.fromAsync(q.kv.range({ prefix: "task/" }), ({ key }) => key));
+      assert.deepEqual(
+        keys.filter((key) => /\/\/(steps|started|g\/[wzlj]|[mdlvacjh])\//.test(key)),
+        [],
+      );
+    });
+  }
+
   test("a released client gets the whole of a result in chunks", async () => {
     const world = new MemoryWorld();
     const old = new (await importLatest("./core")).Quorate(world.client().store);
