@@ -12,7 +12,15 @@ import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { runInNamespace } from "./namespace.ts";
 import { createProject } from "./project.ts";
-import { CALLERS_FILE, type Load, type Plan, SUBJECTS, type Subject } from "./workflows/plan.ts";
+import {
+  CALLERS_FILE,
+  type Load,
+  type Plan,
+  REPEATED_LOADS,
+  SINGLE_LOADS,
+  SUBJECTS,
+  type Subject,
+} from "./workflows/plan.ts";
 
 /** Not in bench/package.json, because the server is large and no other benchmark needs it. */
 const RESTATE = ["@restatedev/restate-sdk@1.17.2", `@restatedev/restate-server-linux-${process.arch}@1.8.1`];
@@ -21,7 +29,7 @@ const NAMES = SUBJECTS.map(({ name }) => name).join(",");
 const { values } = parseArgs({
   options: {
     subjects: { type: "string" },
-    loads: { type: "string", default: "five:1,five:64,wait:1,wait:64,long,fan" },
+    loads: { type: "string", default: "task:1,five:1,five:64,wait:1,wait:64,late:1,long,fan,children,requests" },
     rounds: { type: "string", default: "3" },
     seconds: { type: "string", default: "0.5" },
     "warm-up": { type: "string", default: "400" },
@@ -79,8 +87,11 @@ function withBaseline({ peer: _, ...subject }: Subject): Subject[] {
 }
 
 function parseLoad(text: string): Load {
-  if (text === "long" || text === "fan") return { name: text };
-  const [, name, callers] = /^(\w+):([1-9]\d*)$/.exec(text) ?? [];
-  if (name === "five" || name === "wait") return { name, callers: Number(callers) };
-  return exitWithUsageError(`--loads has "${text}": use five:CALLERS, wait:CALLERS, long or fan`);
+  const single = SINGLE_LOADS.find((name) => name === text);
+  if (single !== undefined) return { name: single };
+  const [, given, callers] = /^(\w+):([1-9]\d*)$/.exec(text) ?? [];
+  const repeated = REPEATED_LOADS.find((name) => name === given);
+  if (repeated !== undefined) return { name: repeated, callers: Number(callers) };
+  const forms = [...REPEATED_LOADS.map((name) => `${name}:CALLERS`), ...SINGLE_LOADS];
+  return exitWithUsageError(`--loads has "${text}": use some of ${forms.join(",")}`);
 }

@@ -1,6 +1,7 @@
 /** The loops of waits on DBOS. */
 import assert from "node:assert/strict";
-import { type Engine, type Loop, type Setup, SLEEP_MS, TEXT } from "./plan.ts";
+import { setTimeout as delay } from "node:timers/promises";
+import { CHILD_MS, type Engine, type Loop, measureParents, type Setup, SLEEP_MS, TEXT } from "./plan.ts";
 
 const TIMEOUT_SECONDS = 120;
 
@@ -23,7 +24,7 @@ export async function startDbos({ url, workload }: Setup): Promise<Engine> {
   // It is installed only in the benchmark's project, so the compiler cannot see its types.
   const library: string = "@dbos-inc/dbos-sdk";
   const { DBOS } = (await import(library)) as { DBOS: Dbos };
-  const loop = (name: Loop, iterate: (i: number) => Promise<unknown>): Workflow =>
+  const loop = (name: Loop | "parents", iterate: (i: number) => Promise<unknown>): Workflow =>
     DBOS.registerWorkflow(
       async (count) => {
         for (let i = 0; i < count; i++) await iterate(i);
@@ -32,6 +33,8 @@ export async function startDbos({ url, workload }: Setup): Promise<Engine> {
       { name },
     );
   const child = DBOS.registerWorkflow(async (i) => i, { name: "child" });
+  const slowChild = DBOS.registerWorkflow((i) => delay(CHILD_MS, i), { name: "slow child" });
+  const parent = loop("parents", slowChild);
   const replies = loop("replies", async (i) => {
     await DBOS.recv("say", TIMEOUT_SECONDS);
     await DBOS.setEvent(`reply ${i}`, TEXT);
@@ -62,7 +65,9 @@ export async function startDbos({ url, workload }: Setup): Promise<Engine> {
   await DBOS.launch();
   return {
     run: (size, measure) =>
-      measure(workload, size, async () => assert.equal(await loops[workload as Loop].call(undefined, size), size)),
+      workload === "parents"
+        ? measureParents(size, measure, async (count) => assert.equal(await parent(count), count))
+        : measure(workload, size, async () => assert.equal(await loops[workload as Loop].call(undefined, size), size)),
     commits: async () => Number.NaN,
   };
 }

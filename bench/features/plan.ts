@@ -7,7 +7,7 @@ export type Store = (typeof STORES)[number];
 export const PROGRAM_FILE = "instance.mjs";
 
 export type Loop = "children" | "replies" | "sleeps";
-export type Workload = Loop | "backlog" | "keys" | "rate" | "dependency" | "steady" | "bulk" | "list";
+export type Workload = Loop | "parents" | "backlog" | "keys" | "rate" | "dependency" | "steady" | "bulk" | "list";
 export type LoadName = Workload | `${Loop}-3` | "children-long";
 
 export interface Load {
@@ -24,6 +24,7 @@ export const LOADS: Readonly<Record<LoadName, Load>> = {
   children: { workload: "children", size: 600, peerLoad: "children" },
   "children-long": { workload: "children", size: 1_800, peerLoad: "children-long" },
   "children-3": { workload: "children", size: 600, others: 2, peerLoad: "children" },
+  parents: { workload: "parents", size: 1_920, peerLoad: "parents" },
   replies: { workload: "replies", size: 600, peerLoad: "replies" },
   "replies-3": { workload: "replies", size: 600, others: 2, peerLoad: "replies" },
   sleeps: { workload: "sleeps", size: 600, peerLoad: "sleeps" },
@@ -76,3 +77,16 @@ export type Progress =
 
 export const TEXT: string = "x".repeat(80);
 export const SLEEP_MS = 30;
+/** The workflows of `parents`, and the duration of each child. */
+export const PARENTS = 32;
+export const CHILD_MS = 50;
+
+/** Measures `PARENTS` concurrent workflows, which share about `size` children. */
+export function measureParents(
+  size: number,
+  measure: Measure,
+  run: (count: number) => Promise<unknown>,
+): Promise<void> {
+  const count = Math.ceil(size / PARENTS);
+  return measure("parents", PARENTS * count, () => Promise.all(Array.from({ length: PARENTS }, () => run(count))));
+}

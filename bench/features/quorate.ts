@@ -1,7 +1,8 @@
 /** The workloads on Quorate. Each checks its results, so that a fault cannot pass for speed. */
 import assert from "node:assert/strict";
+import { setTimeout as delay } from "node:timers/promises";
 import type { Quorate, TaskType } from "quorate";
-import { type Engine, type Setup, SLEEP_MS, TEXT, type Workload } from "./plan.ts";
+import { CHILD_MS, type Engine, measureParents, PARENTS, type Setup, SLEEP_MS, TEXT, type Workload } from "./plan.ts";
 
 const OPTIONS = { connectTimeoutMs: 60_000, timeoutMs: 120_000 };
 const CONCURRENCY = 64;
@@ -39,6 +40,16 @@ const WORKLOADS: Readonly<Record<Workload, Start>> = {
     child.start({ concurrency: CONCURRENCY });
     parent.start();
     return (size, measure) => measure("children", size, async () => (await parent.submit(size)).result());
+  },
+
+  parents(q) {
+    const child = q.tasks.define("child", (i: number) => delay(CHILD_MS, i));
+    const parent = q.tasks.define("parent", async (count: number, task) => {
+      for (let i = 0; i < count; i++) assert.equal(await task.call(`child ${i}`, child, i), i);
+    });
+    child.start({ concurrency: CONCURRENCY });
+    parent.start({ concurrency: PARENTS });
+    return (size, measure) => measureParents(size, measure, async (count) => (await parent.submit(count)).result());
   },
 
   replies(q) {

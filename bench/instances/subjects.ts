@@ -39,17 +39,18 @@ type Subject = { readonly title: string; readonly isQuorate?: true } & (
 );
 
 export type SubjectName =
-  | ("quorate" | "eager" | "graphile" | "batched" | "dbos")
-  | ("member-eager" | "bullmq")
+  | ("quorate" | "run" | "eager" | "graphile" | "batched" | "dbos")
+  | ("member-run" | "member-eager" | "bullmq")
   | ("separate" | "separate-graphile");
 
 export const SUBJECTS: Readonly<Record<SubjectName, Subject>> = {
-  quorate: { load: "postgres", title: "Quorate", isQuorate: true, start: (setup) => quorate(setup, false) },
+  quorate: { load: "postgres", title: "Quorate", isQuorate: true, start: (setup) => quorate(setup, "queue") },
+  run: { load: "postgres", title: "Quorate with `run()`", isQuorate: true, start: (setup) => quorate(setup, "run") },
   eager: {
     load: "postgres",
     title: "Quorate with `eagerStart`",
     isQuorate: true,
-    start: (setup) => quorate(setup, true),
+    start: (setup) => quorate(setup, "eager"),
   },
   graphile: { load: "postgres", title: "graphile-worker", start: ({ url }) => graphile(url, "graphileWorker") },
   batched: {
@@ -58,11 +59,17 @@ export const SUBJECTS: Readonly<Record<SubjectName, Subject>> = {
     start: ({ url }) => graphile(url, "graphileBatched"),
   },
   dbos: { load: "postgres", title: "DBOS", start: ({ url }) => dbos(url) },
+  "member-run": {
+    load: "member",
+    title: "Quorate with `run()`",
+    isQuorate: true,
+    start: (setup) => quorate(setup, "run"),
+  },
   "member-eager": {
     load: "member",
     title: "Quorate with `eagerStart`",
     isQuorate: true,
-    start: (setup) => quorate(setup, true),
+    start: (setup) => quorate(setup, "eager"),
   },
   bullmq: { load: "member", title: "BullMQ", start: ({ url }) => bullMq(url) },
   separate: { load: "separate", title: "Quorate", isQuorate: true, start: quorateHalves },
@@ -77,9 +84,11 @@ async function connect({ url, checkout }: Setup): Promise<Quorate> {
   return await library.connect(url, { connectTimeoutMs: 60_000, timeoutMs: 60_000 });
 }
 
-async function quorate(setup: Setup, eagerStart: boolean): Promise<Run> {
+async function quorate(setup: Setup, start: "queue" | "run" | "eager"): Promise<Run> {
   const type = (await connect(setup)).tasks.define("order", ({ n }: Payload) => n);
-  type.start({ concurrency: CONCURRENCY, eagerStart });
+  type.start({ concurrency: CONCURRENCY, eagerStart: start === "eager" });
+  // The version of `--against` may lack `run()`.
+  if (start === "run" && typeof type.run === "function") return (n) => type.run({ n, text: TEXT });
   return async (n) => await (await type.submit({ n, text: TEXT })).result();
 }
 

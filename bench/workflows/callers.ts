@@ -6,11 +6,21 @@ import { startEcho } from "./echo.ts";
 import { startEngine } from "./engines.ts";
 import type { Load, Ports, RunRequest, Subject, Timing } from "./plan.ts";
 
-const SEND_AFTER_MS = 50;
+/** Quorate has suspended a `late` workflow by then. */
+const SEND_AFTER_MS = { wait: 50, late: 400 };
 const TEXT = "x".repeat(100);
 
 const { subject, ports, size } = JSON.parse(process.argv[2] ?? "") as { subject: Subject; ports: Ports; size: number };
-const shapes = { five: ["steps", 5], wait: ["wait", 3], long: ["steps", size], fan: ["fan", size] } as const;
+const shapes = {
+  task: ["steps", 0],
+  five: ["steps", 5],
+  wait: ["wait", 3],
+  late: ["wait", 3],
+  long: ["steps", size],
+  fan: ["fan", size],
+  children: ["children", size],
+  requests: ["requests", size],
+} as const;
 let started = 0;
 
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
@@ -35,19 +45,23 @@ async function run({ load, seconds, minWorkflows }: RunRequest): Promise<Timing>
   return { latencies, ms: performance.now() - from };
 }
 
-/** Returns the time until the result: from the start, or for `wait` from sending the message. */
+/** Returns the time until the result: from the start, or for `wait` and `late` from sending the message. */
 async function timeWorkflow(load: Load): Promise<number> {
   const [name, count] = shapes[load.name];
   const id = `w${started++}`;
   let from = performance.now();
   const send = async (): Promise<void> => {
     await new Promise<void>((resolve) => onFirstStep.set(id, resolve));
-    await delay(SEND_AFTER_MS);
     onFirstStep.delete(id);
+    if (name === "requests") {
+      for (let n = 0; n < count; n++) assert.equal(await engine.request(id, n), n);
+      return;
+    }
+    await delay(load.name === "late" ? SEND_AFTER_MS.late : SEND_AFTER_MS.wait);
     from = performance.now();
     await engine.send(id);
   };
-  const sent = name === "wait" ? send() : undefined;
+  const sent = name === "wait" || name === "requests" ? send() : undefined;
   const [result] = await Promise.all([engine.run(name, { id, n: 0, count, text: TEXT }), sent]);
   assert.equal(result.n, count);
   return performance.now() - from;

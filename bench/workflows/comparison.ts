@@ -63,6 +63,8 @@ const remote = all.find(({ subject }) => subject.isRemote);
 if (remote !== undefined) await link.calibrate(() => ask(remote, "roundTrip"));
 for (const load of plan.loads) {
   const runs = new Map<string, Run[]>(plan.subjects.map(({ name }) => [name, []]));
+  // The general warm-up does not reach the code of these loads.
+  if (load.name === "children" || load.name === "requests") for (const running of all) await measure(running, load);
   for (let round = 0; round < plan.rounds; round++) {
     for (const running of all) runs.get(running.subject.name)?.push(await measure(running, load));
   }

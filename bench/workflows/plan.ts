@@ -7,6 +7,8 @@ export interface Subject {
   /** The name of the subject to compare with. */
   readonly peer?: string;
   readonly typeOptions?: { readonly steps?: { readonly recordStart: boolean } };
+  /** Whether a workflow starts in its caller: with `run()`, or on DBOS without a queue. */
+  readonly isInCaller?: boolean;
   /** Whether its server is `ROUND_TRIP_MS` away from its callers and handlers. */
   readonly isRemote?: boolean;
   /** Whether it runs the package of `--against`. */
@@ -16,25 +18,35 @@ export interface Subject {
 export const ROUND_TRIP_MS = 1;
 
 const NO_START = { steps: { recordStart: false } };
+const POSTGRES = { engine: "quorate", server: "postgres" } as const;
+const DBOS = { engine: "dbos", server: "postgres" } as const;
 
 export const SUBJECTS: readonly Subject[] = [
   { name: "member", engine: "quorate", server: "member", peer: "restate" },
   { name: "member-no-start", engine: "quorate", server: "member", peer: "restate", typeOptions: NO_START },
+  { name: "member-run", engine: "quorate", server: "member", peer: "restate", isInCaller: true },
   { name: "restate", engine: "restate", server: "restate" },
-  { name: "postgres", engine: "quorate", server: "postgres", peer: "dbos" },
-  { name: "postgres-no-start", engine: "quorate", server: "postgres", peer: "dbos", typeOptions: NO_START },
-  { name: "dbos", engine: "dbos", server: "postgres" },
+  { ...POSTGRES, name: "postgres", peer: "dbos-queue" },
+  { ...DBOS, name: "dbos-queue" },
+  { ...POSTGRES, name: "postgres-run", peer: "dbos", isInCaller: true },
+  { ...POSTGRES, name: "postgres-no-start", peer: "dbos", isInCaller: true, typeOptions: NO_START },
+  { ...DBOS, name: "dbos", isInCaller: true },
   { name: "member-1ms", engine: "quorate", server: "member", peer: "restate-1ms", isRemote: true },
   { name: "restate-1ms", engine: "restate", server: "restate", isRemote: true },
-  { name: "postgres-1ms", engine: "quorate", server: "postgres", peer: "dbos-1ms", isRemote: true },
-  { name: "dbos-1ms", engine: "dbos", server: "postgres", isRemote: true },
+  { ...POSTGRES, name: "postgres-1ms", peer: "dbos-queue-1ms", isRemote: true },
+  { ...DBOS, name: "dbos-queue-1ms", isRemote: true },
+  { ...POSTGRES, name: "postgres-run-1ms", peer: "dbos-1ms", isInCaller: true, isRemote: true },
+  { ...DBOS, name: "dbos-1ms", isInCaller: true, isRemote: true },
 ];
 
 /** The bundle of callers.ts, in the project. */
 export const CALLERS_FILE = "callers.mjs";
 
+export const REPEATED_LOADS = ["task", "five", "wait", "late"] as const;
+export const SINGLE_LOADS = ["long", "fan", "children", "requests"] as const;
+
 export interface Load {
-  readonly name: "five" | "wait" | "long" | "fan";
+  readonly name: (typeof REPEATED_LOADS | typeof SINGLE_LOADS)[number];
   /** Without it, a run is a single workflow. */
   readonly callers?: number;
 }
@@ -49,7 +61,7 @@ export interface Plan {
   readonly rounds: number;
   readonly seconds: number;
   readonly warmUp: number;
-  /** The number of steps of `long`, and of children of `fan`. */
+  /** The number of steps, children or requests in a single workflow. */
   readonly size: number;
 }
 
