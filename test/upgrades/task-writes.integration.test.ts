@@ -129,14 +129,34 @@ function masked(write) {
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
 }
 
+/** Applies the intended differences to a transaction of the release. */
+function updated(writes) {
+  // The move of a task's first step repeats its attempt count.
+  const isMove = [/^delete task\/job\/\/m\/0/, /^put task\/job\/\/m\/8/].every((op) =>
+    writes.some((each) => op.test(each)),
+  );
+  return (
+    [...writes, ...(isMove ? ["put task/job//a/<ID> 1"] : [])]
+      // The release neither stores nor reads the due time of a task that has failed with its dependency.
+      .map((op) => op.replace('"blocked":true', '$&,"dueMs":0'))
+      // A child starts in the ordinary partition, where it is cancelled without a request unless it is claimed.
+      .filter((op) => !op.includes(" task/child//g/z/"))
+      .map((op) => (op.includes(" task/child//") ? inOrdinaryPartition(op) : op))
+      .sort((a, b) => a.localeCompare(b))
+  );
+}
+
+function inOrdinaryPartition(write) {
+  return write.replace("//m/8", "//m/0").replace(/(?<="l(?:ane)?":)\d+/, (partition) => partition - 0x80);
+}
+
 let checkout;
 for (const [name, scenario] of Object.entries(SCENARIOS)) {
   test(`${name}: the same writes as ${LATEST}`, { skip: missingHistory(LATEST) }, async () => {
     checkout ??= checkOut(LATEST, ["src", "package.json"]);
     const released = await writesOf(checkout, scenario);
     assert.ok(released.length >= 10);
-    // The release neither stores nor reads the due time of a task that has failed with its dependency.
-    const expected = released.map((writes) => writes.map((op) => op.replace('"blocked":true', '$&,"dueMs":0')));
+    const expected = released.map(updated).filter((writes) => writes.length > 0);
     assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), expected);
   });
 }
