@@ -55,9 +55,14 @@ test("run() returns a result, and its timeout follows the cluster's clock", asyn
     async (ms: number, task) => (await task.sleep("pause", ms), ms),
   );
   type.start();
-  assert.equal(await cluster.play(type.run(WEEK)), WEEK);
+  const week = type.run(WEEK);
+  await cluster.advance(WEEK);
+  assert.equal(await cluster.play(week), WEEK);
   const from = cluster.now;
-  await assert.rejects(cluster.play(type.run(WEEK, { id: "1", timeoutMs: HOUR })), { code: "TIMEOUT", taskId: "1" });
-  assert.ok(Math.abs(cluster.now - from - HOUR) < 2_000, String(cluster.now - from));
-  assert.equal(await cluster.play(type.handle("1").result()), WEEK);
+  await assert.rejects(cluster.play(type.run(20_000, { id: "1", timeoutMs: 10_000 })), {
+    code: "TIMEOUT",
+    taskId: "1",
+  });
+  assert.ok(Math.abs(cluster.now - from - 10_000) < 100, String(cluster.now - from));
+  assert.equal(await cluster.play(type.handle("1").result()), 20_000);
 });
