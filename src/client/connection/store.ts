@@ -95,8 +95,13 @@ export interface WatchRequest {
   readonly without: readonly WatchEvent["type"][];
   /** If true, the watch also delivers empty batches as progress notifications. */
   readonly progress: boolean;
-  /** @internal Selects the events that may overtake earlier ones, if that saves work. Each still comes once. */
-  readonly acceptsEarly?: (event: WatchEvent) => boolean;
+  /**
+   * @internal Selects the events that may overtake earlier ones, if that saves work. Each still comes once.
+   * @param isCertain whether the event is durable, and cannot have been forged
+   */
+  readonly acceptsEarly?: (event: WatchEvent, isCertain: boolean) => boolean;
+  /** @internal Drops the events that a later one of the same key has overtaken, so that a key's last event is its latest. */
+  readonly dropsOvertaken?: boolean;
 }
 
 /** Options that control the lifetime of a watch. */

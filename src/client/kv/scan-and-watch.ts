@@ -6,7 +6,7 @@ import { inBackground } from "../../shared/arguments/background.ts";
 import type { WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
-import type { Store } from "../connection/store.ts";
+import type { Store, WatchRequest } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { closedSince, type KeyRange } from "./list-and-watch.ts";
 import { rangeRequest } from "./requests.ts";
@@ -33,6 +33,8 @@ export interface ScanOptions {
   readonly parts?: readonly KeyRange[];
   /** Kept up to date. With a copy of it, another call continues without a scan. */
   readonly position?: WatchPosition;
+  /** See `WatchRequest`. The events of one key stay in order, but the reader may get only the latest. */
+  readonly acceptsEarly?: WatchRequest["acceptsEarly"] | undefined;
 }
 
 /**
@@ -44,11 +46,14 @@ export async function scanAndWatch(
   range: KeyRange,
   reader: RangeReader,
   signal: AbortSignal,
-  { parts = [range], position = { revision: 0 } }: ScanOptions = {},
+  { parts = [range], position = { revision: 0 }, acceptsEarly }: ScanOptions = {},
 ): Promise<void> {
   using ctx = new OperationContext(store.clock, inBackground({ signal }));
   const backoff = new Backoff(store.random);
   const wasClosed = closedSince(store);
+  // Only a database server sends events early.
+  const early = acceptsEarly !== undefined &&
+    store.databaseServer !== undefined && { acceptsEarly, dropsOvertaken: true };
   while (!ctx.isDone) {
     try {
       const generation = clusterGeneration(store);
@@ -61,11 +66,13 @@ export async function scanAndWatch(
         reader.onScanned?.();
       }
       const request = { ...range, startRevision: position.revision + 1, prevKv: false, without: [], progress: false };
-      for await (const { events } of store.watch(request, { signal })) {
+      for await (const { events } of store.watch({ ...request, ...early }, { signal })) {
         if (signal.aborted) return;
         backoff.reset();
         for (const event of events) reader.onEvent(event);
-        position.revision = events.at(-1)?.kv.modRevision ?? position.revision;
+        // An event that may have come early does not show that all earlier ones have come.
+        const inOrder = events.findLast((event) => early === false || !early.acceptsEarly(event, true));
+        position.revision = inOrder?.kv.modRevision ?? position.revision;
       }
       position.revision = 0;
       if (store.state.is === "closed") return;

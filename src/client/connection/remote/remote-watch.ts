@@ -41,8 +41,8 @@ export class RemoteWatch implements Watch {
   readonly #seenAtStart: number;
   #queue: WatchBatch[] = [];
   #bytes = 0;
-  /** The events that `addEarly` has delivered, until `addEvents` gets them too. */
-  #early: Set<string> | null = null;
+  /** The revisions of the events that `addEarly` has delivered, by `#nameOf`, until `addEvents` gets them too. */
+  #early: Map<string, number> | null = null;
   #end: { readonly error: QuorateError | null } | null = null;
   #wake: (() => void) | null = null;
   /**
@@ -90,7 +90,12 @@ export class RemoteWatch implements Watch {
     this.#nextRevision = revision + 1;
     const early = this.#early;
     if (early !== null) {
-      events = events.filter((event) => !early.delete(nameOf(event)));
+      events = events.filter((event) => {
+        const name = this.#nameOf(event);
+        const deliveredAt = early.get(name) ?? 0;
+        if (deliveredAt <= revision) early.delete(name);
+        return deliveredAt < revision;
+      });
       if (events.length === 0) return;
     }
     this.#push({ revision, events }, OVERHEAD_BYTES + events.reduce((sum, event) => sum + sizeOf(event), 0));
@@ -100,14 +105,19 @@ export class RemoteWatch implements Watch {
   addEarly(event: WatchEvent): void {
     const revision = event.kv.modRevision;
     if (this.#end !== null || this.#nextRevision === 0 || revision < this.#nextRevision || this.isFull) return;
-    this.#early ??= new Set();
-    if (this.#early.has(nameOf(event))) return;
-    this.#early.add(nameOf(event));
+    this.#early ??= new Map();
+    const name = this.#nameOf(event);
+    if ((this.#early.get(name) ?? 0) >= revision) return;
+    this.#early.set(name, revision);
     const delivered = this.request.prevKv ? event : { ...event, prevKv: null };
     // The events of a write arrive one by one. A worker that saw only the first would claim it before a more urgent task.
     const last = this.#queue.at(-1)?.revision === revision ? this.#queue.pop() : undefined;
     const bytes = sizeOf(delivered) + (last === undefined ? OVERHEAD_BYTES : 0);
     this.#push({ revision, events: [...(last?.events ?? []), delivered] }, bytes);
+  }
+
+  #nameOf({ kv }: WatchEvent): string {
+    return this.request.dropsOvertaken === true ? kv.key : `${kv.modRevision} ${kv.key}`;
   }
 
   /** Records that all events up to and including `revision` have been received. */
@@ -189,10 +199,6 @@ export class RemoteWatch implements Watch {
     this.#queue = [];
     this.#bytes = 0;
   }
-}
-
-function nameOf({ kv }: WatchEvent): string {
-  return `${kv.modRevision} ${kv.key}`;
 }
 
 function sizeOf({ kv, prevKv }: WatchEvent): number {

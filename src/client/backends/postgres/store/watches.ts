@@ -174,7 +174,7 @@ export class Watches {
       const visit = (watch: RemoteWatch): void => {
         const { without, acceptsEarly } = watch.request;
         if (without.includes(event.type)) return;
-        if (!needsRead && acceptsEarly?.(event) === true) this.#held.push([watch, event]);
+        if (!needsRead && acceptsEarly?.(event, isCertain) === true) this.#held.push([watch, event]);
         else needsRead = true;
       };
       this.#current.expect(key);
