@@ -54,11 +54,7 @@ export async function sendShared(store: Store, write: ConditionalWrite, ctx: Ope
   return (await results)?.[at] ?? (await sendAlone(store, write, ctx));
 }
 
-export async function commitAlone(store: Store, write: ConditionalWrite, ctx: OperationContext): Promise<boolean> {
-  return (await sendAlone(store, write, ctx)).succeeded;
-}
-
-async function sendAlone(store: Store, write: ConditionalWrite, ctx: OperationContext): Promise<SharedResult> {
+export async function sendAlone(store: Store, write: ConditionalWrite, ctx: OperationContext): Promise<SharedResult> {
   ctx.throwIfDone();
   const success = [...write.request.success, ...wakeOps([write])];
   const { succeeded, header } = await store.txn({ ...write.request, success }, ctx.callOptions());

@@ -9,6 +9,7 @@ import { OutputReader, type RequestOutcome } from "./admin/listing/output-reader
 import {
   type FindTask,
   type GivenMessage,
+  type StoredMessage,
   sendMessage,
   startOptions,
   type TaskMessageOptions,
@@ -37,13 +38,15 @@ export async function sendRequest(
       requestId: id,
     });
   };
+  let sent: StoredMessage | undefined;
+  const onStored = (stored: StoredMessage): void => void (sent = stored);
   try {
-    await sendMessage(typeContext, taskId, { name, value, options: { ...checked, id } }, findTask, CALL);
+    await sendMessage(typeContext, taskId, { name, value, options: { ...checked, id }, onStored }, findTask, CALL);
   } catch (error) {
     if (hasCode(error, "TASK_FINISHED")) await reader.throwIfUnsuccessful();
     throw hasCode(error, "OUTCOME_UNKNOWN") ? unknown((error as QuorateError).cause ?? error) : error;
   }
-  const outcome = await reader.request(name, id).catch((error: unknown) => {
+  const outcome = await reader.request(name, id, sent).catch((error: unknown) => {
     // `TIMEOUT`, `ABORTED` and the store's errors would mean that the call had no effect.
     throw hasCode(error, "TASK_FAILED", "TASK_CANCELLED", "TASK_UNKNOWN", "MALFORMED") ? error : unknown(error);
   });

@@ -1,17 +1,19 @@
 /**
  * Reads the published values, streams, replies and log of a task. Each read takes the record and the data at one revision, from the
- * steps of an open task or else from its archive. Watches only prompt the next read, so missed events lose nothing.
+ * steps of an open task or else from its archive. Watches start at that revision, and prompt the next read. Only a reply is
+ * taken from an event.
  */
 import { GrpcStatus, QuorateError } from "../../../../../errors.ts";
 import { invalidArgument, rule, type Spec } from "../../../../../shared/arguments/check.ts";
 import * as is from "../../../../../shared/arguments/rules.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../../connection/backoff.ts";
+import { clusterGeneration } from "../../../../connection/cluster-change.ts";
 import type { CallOptions } from "../../../../connection/store.ts";
 import { isRetryable, type OperationContext } from "../../../../context/operation-context.ts";
-import { listAndWatch } from "../../../../kv/list-and-watch.ts";
-import { getPrefixOp, readKeys } from "../../../../kv/multi-read.ts";
+import { getPrefixOp, readNamed } from "../../../../kv/multi-read.ts";
 import { getOp } from "../../../../kv/requests.ts";
+import { type RangeReader, type ScanOptions, scanAndWatch, type WatchPosition } from "../../../../kv/scan-and-watch.ts";
 import { taskCancelled, taskFailed, taskUnknown } from "../../format/errors.ts";
 import {
   headOf,
@@ -27,6 +29,7 @@ import { LOG_PATHS, LOG_PREFIX, logIn, type TaskLog } from "../../format/task/lo
 import type { TaskRecord } from "../../format/task/record.ts";
 import { type ArchiveReader, openArchive } from "../../store/steps/archive-reader.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
+import type { StoredMessage } from "../messages/mailbox.ts";
 import { entriesPerPage, PAGE_BYTES, queuePageRead, trimPage } from "./stream-pages.ts";
 import { monitorTask } from "./stuck-task.ts";
 
@@ -59,6 +62,9 @@ export const PUBLISHED: Spec<TaskPublishedOptions> = {
 };
 export const STREAM: Spec<TaskStreamOptions> = { ...is.SIGNAL, after: is.integer(0) };
 
+/** How long a request waits with a single watch. */
+const PROMPT_REPLY_MS = 250;
+
 /** `received` means that the task is done, and `message` that the ID is that of a plain message. */
 export type RequestOutcome = RequestRecord | { readonly state: "taskDone" | "message" | "dropped" };
 
@@ -82,7 +88,10 @@ export class OutputReader implements Disposable {
   readonly #ctx: OperationContext;
   /** Tells the task from a later one with its ID. */
   #createRevision: number | null = null;
-  #watches: AbortController | null = null;
+  /** That of the last read. */
+  #position: Readonly<WatchPosition> = { revision: 0 };
+  readonly #watched = new Set<ByteString>();
+  readonly #stop = new AbortController();
   #archive: ArchiveReader | null = null;
   #outlastsOutages = false;
   #watchFailure: { readonly error: unknown } | null = null;
@@ -97,7 +106,7 @@ export class OutputReader implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#watches?.abort();
+    if (this.#watched.size > 0) this.#stop.abort();
     this.#archive?.[Symbol.dispose]();
   }
 
@@ -195,28 +204,49 @@ export class OutputReader implements Disposable {
   }
 
   /**
-   * Waits for the outcome of a request that has been stored.
+   * Waits for the outcome of a request that has been stored. At first it watches only the message's ID, which gets the
+   * outcome. Most endings of the task delete that key. The others, and a plain receive, are found after `PROMPT_REPLY_MS`.
+   * @param sent takes the place of the first read
    * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`
    */
-  async request(name: string, id: string): Promise<RequestOutcome> {
+  async request(name: string, id: string, sent: StoredMessage | undefined): Promise<RequestOutcome> {
     const path = PATHS.messageId(id);
+    const isFinal = (request: RequestRecord): boolean => request.state !== "received" || request.name !== name;
     this.#outlastsOutages = true;
     /** The path of the message, once its number is known. A plain receive changes only that key. */
-    let mailbox: ByteString[] = [];
-    for (;;) {
+    let mailbox = sent === undefined ? [] : [PATHS.message(name, sent.number)];
+    let outcome: RequestOutcome | undefined;
+    const read = async (): Promise<RequestOutcome | undefined> => {
       const reads = mailbox.map((each) => getOp(this.#root + each, { keysOnly: true }));
       const { record, get } = await this.#read([path], [getOp(this.#root + path), ...reads]);
       const stored = get(path);
       const request = requestOf(path, stored);
-      if (request !== undefined && (request.state !== "received" || request.name !== name)) return request;
+      if (request !== undefined && isFinal(request)) return request;
       if (this.#isDone(record)) return request ?? { state: "taskDone" };
       if (stored === undefined) return { state: "dropped" };
-      if (request === undefined) {
-        if (mailbox.some((each) => get(each) === undefined)) return { state: "message" };
-        // The watches prompt another read when they start.
-        mailbox = [PATHS.message(name, Number(stored))];
-      }
-      await this.#waitForChange(path, ...mailbox);
+      if (request !== undefined) return undefined;
+      if (mailbox.length > 0) return mailbox.some((each) => get(each) === undefined) ? { state: "message" } : undefined;
+      mailbox = [PATHS.message(name, Number(stored))];
+      return await read();
+    };
+    if (sent === undefined) outcome = await read();
+    else [this.#position, this.#createRevision] = [sent, sent.taskCreatedAt];
+    if (outcome !== undefined) return outcome;
+
+    const storedAt = this.#position.revision;
+    const onPut = ({ value, createRevision }: KeyValue): void => {
+      // A key that was created later has been restored by a retry, or belongs to another task with this ID.
+      const request = createRevision <= storedAt ? requestOf(path, value) : undefined;
+      if (request !== undefined && !isFinal(request)) return;
+      outcome ??= request;
+      this.#changed.resolve();
+    };
+    this.#watch(this.#root + path, onPut, (event, isCertain) => isCertain && event.type === "put");
+    const timer = this.#typeContext.store.clock.after(PROMPT_REPLY_MS, () => this.#changed.resolve());
+    await this.#waitForEvent().finally(() => timer.cancel());
+    for (; ; await this.#waitForChange(...mailbox)) {
+      const found = outcome ?? (await read()) ?? outcome;
+      if (found !== undefined) return found;
     }
   }
 
@@ -256,7 +286,10 @@ export class OutputReader implements Disposable {
   async #tryRead(paths: readonly ByteString[], reads: readonly RequestOp[]): Promise<Snapshot | null> {
     const [typeContext, id, ctx] = [this.#typeContext, this.#id, this.#ctx];
     const key = typeContext.keys.record(id);
-    const found = await readKeys(typeContext.store, [getOp(key), ...reads], ctx);
+    const generation = clusterGeneration(typeContext.store);
+    const { ranges, revision } = await readNamed(typeContext.store, { ranges: [getOp(key), ...reads] }, ctx);
+    this.#position = { revision, generation };
+    const found = new Map(ranges.flatMap(({ kvs }) => kvs).map((each) => [each.key, each]));
     const kv = found.get(key);
     if (kv === undefined || kv.createRevision !== (this.#createRevision ??= kv.createRevision)) throw taskUnknown(id);
     const record = decodeRecord(key, kv.value);
@@ -275,36 +308,39 @@ export class OutputReader implements Disposable {
     return snapshot;
   }
 
-  async #waitForChange(...paths: readonly ByteString[]): Promise<void> {
-    this.#ctx.beforeBlocking();
+  /** Waits until one of the paths has changed since the last read, or the task has ended. */
+  #waitForChange(...paths: readonly ByteString[]): Promise<void> {
+    for (const path of paths) this.#watch(this.#root + path, () => this.#changed.resolve());
+    const key = this.#typeContext.keys.record(this.#id);
+    this.#watch(key, ({ value, createRevision }) => {
+      // Each suspension changes the record, and must not cost a read for every waiting caller.
+      if (createRevision !== this.#createRevision || decodeRecord(key, value).state !== "open") this.#changed.resolve();
+    });
+    return this.#waitForEvent();
+  }
+
+  async #waitForEvent(): Promise<void> {
     if (this.#watchFailure !== null) throw this.#watchFailure.error;
-    if (this.#watches === null) {
-      this.#outlastsOutages = true;
-      const watches = (this.#watches = new AbortController());
-      this.#ctx.signal.addEventListener("abort", () => watches.abort(), { once: true });
-      for (const key of [...paths.map((path) => this.#root + path), this.#typeContext.keys.record(this.#id)])
-        void this.#watch(key, watches.signal);
-    }
     using _monitor = monitorTask(this.#typeContext, this.#id);
     await this.#ctx.race(this.#changed.promise);
   }
 
-  /** Each suspension changes the record, and must not cost a read for every waiting caller. */
-  #isStillOpen({ key, value, createRevision }: KeyValue): boolean {
-    if (key !== this.#typeContext.keys.record(this.#id) || createRevision !== this.#createRevision) return false;
-    return decodeRecord(key, value).state === "open";
-  }
-
-  async #watch(key: ByteString, signal: AbortSignal): Promise<void> {
-    try {
-      for await (const { events } of listAndWatch(this.#typeContext.store, { key, rangeEnd: "" }, { signal })) {
-        const last = events.at(-1);
-        if (last?.type !== "put" || !this.#isStillOpen(last.kv)) this.#changed.resolve();
-      }
-    } catch (error) {
-      this.#watchFailure = { error };
-    }
+  /** Watches a key from the last read on, unless it is already watched. Its deletion, or a gap in its events, prompts a read. */
+  #watch(key: ByteString, onPut: (kv: KeyValue) => void, acceptsEarly?: ScanOptions["acceptsEarly"]): void {
+    this.#ctx.beforeBlocking();
+    if (this.#watched.has(key)) return;
+    if (this.#watched.size === 0) this.#ctx.signal.addEventListener("abort", () => this.#stop.abort(), { once: true });
+    this.#watched.add(key);
+    this.#outlastsOutages = true;
+    const onChange = (): void => this.#changed.resolve();
+    const reader: RangeReader = {
+      onReset: onChange,
+      onEvent: ({ type, kv }) => (type === "put" ? onPut(kv) : onChange()),
+    };
+    const options = { position: { ...this.#position }, acceptsEarly };
     // If the client was closed, the next read reports that.
-    this.#changed.resolve();
+    void scanAndWatch(this.#typeContext.store, { key, rangeEnd: "" }, reader, this.#stop.signal, options)
+      .catch((error: unknown) => (this.#watchFailure = { error }))
+      .then(onChange);
   }
 }

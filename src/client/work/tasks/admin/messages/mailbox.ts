@@ -15,6 +15,7 @@ import {
 import * as is from "../../../../../shared/arguments/rules.ts";
 import type { ByteString, Compare, RequestOp } from "../../../../../shared/wire/kv.ts";
 import { Backoff } from "../../../../connection/backoff.ts";
+import { clusterGeneration } from "../../../../connection/cluster-change.ts";
 import { isResponseLost, noSpaceOf } from "../../../../connection/no-space.ts";
 import type { CallOptions } from "../../../../connection/store.ts";
 import { hasCode, type OperationContext, tryOnceIfZeroTimeout } from "../../../../context/operation-context.ts";
@@ -25,7 +26,7 @@ import { parseInput } from "../../../../kv/standard-schema.ts";
 import { clusterContext } from "../../../../session/cluster-context.ts";
 import { outcomeUnknown } from "../../../../session/errors.ts";
 import { checkPlaintext } from "../../../queue/store/format-version.ts";
-import { commitAlone, commitShared } from "../../../storage/shared-commits.ts";
+import { sendAlone, sendShared } from "../../../storage/shared-commits.ts";
 import { taskFinished, taskUnknown } from "../../format/errors.ts";
 import {
   encodeItem,
@@ -73,6 +74,18 @@ export interface GivenMessage {
   readonly options: TaskMessageOptions | undefined;
   /** Set for a message from an SQL transaction, whose sender has applied the schema. */
   readonly receipt?: Receipt | undefined;
+  /** Not called for a duplicate, after a lost response, or if the message was stored with a submission. */
+  readonly onStored?: ((stored: StoredMessage) => void) | undefined;
+}
+
+/** What a sender knows of the write that has stored its message. */
+export interface StoredMessage {
+  readonly revision: number;
+  /** The `clusterGeneration` before the write. */
+  readonly generation: number;
+  /** The creation revision of the task's record. */
+  readonly taskCreatedAt: number;
+  readonly number: number;
 }
 
 /** A key that is written with the message, and shows that it was sent even after the task has forgotten its ID. */
@@ -87,20 +100,19 @@ interface Receipt {
 /** Runs a function again if the task was unknown because it was still in the store's inbox. */
 export type FindTask = <T>(ctx: OperationContext, run: () => Promise<T>) => Promise<T>;
 
-interface Outgoing {
+interface Outgoing extends Pick<GivenMessage, "receipt" | "onStored"> {
   /** The method, for errors. */
   readonly caller: string;
   readonly taskId: string;
   readonly name: string;
   readonly id: string;
   readonly value: ByteString;
-  readonly receipt?: Receipt | undefined;
 }
 
 interface SendAttempt {
   readonly waitsIfFailing: boolean;
   readonly noSpace: QuorateError | null;
-  readonly commit: typeof commitShared;
+  readonly commit: typeof sendShared;
 }
 
 /** How long a send waits for a task that is finishing. Its worker may have crashed. */
@@ -187,7 +199,7 @@ export async function sendMessage(
   const last = typeContext.state.lastSends;
   const previous = last.get(taskId);
   const sending = (async () => {
-    const message = { caller, taskId, name, id, value, receipt: given.receipt };
+    const message = { caller, taskId, name, id, value, receipt: given.receipt, onStored: given.onStored };
     const parsing = given.receipt === undefined ? checkMessageValue(typeContext, message, ctx) : undefined;
     if (parsing !== undefined) await parsing;
     const submit = start && (await typeContext.prepareSubmit(input));
@@ -225,7 +237,7 @@ async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: Operat
     try {
       const waitsIfFailing = clock.now() - startedAt < MAX_FAILING_MS;
       // A shared commit whose response was lost may have been too large for the link.
-      const commit = lostResponse === null ? commitShared : commitAlone;
+      const commit = lostResponse === null ? sendShared : sendAlone;
       const result = await trySend(typeContext, message, { waitsIfFailing, noSpace, commit }, ctx);
       if (result !== "conflict") return { duplicate: result === "duplicate" && (lostResponse ?? noSpace) === null };
       await ctx.sleep(backoff.next());
@@ -266,6 +278,7 @@ async function trySend(
   if (unmarking !== undefined) await ctx.race(unmarking);
   // The sender of an SQL transaction has encrypted the value, so a worker without the keys can deliver it.
   const mark = encryption === undefined && receipt === undefined ? [layout.format] : [];
+  const generation = clusterGeneration(store);
   let found: Awaited<ReturnType<typeof readKeys>>;
   try {
     found = await readKeys(store, [...reads, ...mark], ctx);
@@ -312,7 +325,10 @@ async function trySend(
     success.push(putOp(receipt.key, receipt.value));
   }
   const request = { compare, success, failure: [] };
-  return (await ctx.raceWrite("the message", () => commit(store, { request }, ctx))) ? "sent" : "conflict";
+  const { succeeded, revision } = await ctx.raceWrite("the message", () => commit(store, { request }, ctx));
+  if (!succeeded) return "conflict";
+  message.onStored?.({ revision, generation, taskCreatedAt: recordKv.createRevision, number: messages });
+  return "sent";
 }
 
 /**
