@@ -87,7 +87,7 @@ export class TaskRunner {
   }
 
   /** The running attempts, by task ID. */
-  get running(): Pick<PendingMap<Attempt<unknown>, string>, "keys" | "values"> {
+  get running(): Pick<PendingMap<Attempt<unknown>, string>, "get" | "keys" | "values"> {
     return this.#running;
   }
 

@@ -195,7 +195,14 @@ export class TaskKeys {
     return `${this.notices(id)}m/${encodeURIComponent(name)}`;
   }
   childNotice(id: string, childId: string): ByteString {
-    return `${this.notices(id)}c/${encodeId(childId)}`;
+    return `${this.childNotices(id)}${encodeId(childId)}`;
+  }
+  childNotices(id: string): ByteString {
+    return `${this.notices(id)}c/`;
+  }
+  /** Whether a key is a `messageNotice` or a `childNotice`. */
+  isArrivalNotice(key: ByteString): boolean {
+    return key.startsWith(this.allNotices) && /^[^/]*\/[mc]\//.test(key.slice(this.allNotices.length));
   }
   /** Resumes the task whatever it waits for. */
   resumeNotice(id: string): ByteString {

@@ -38,6 +38,7 @@ import { type Job, MAX_VALUE_BYTES } from "../../format/task/record.ts";
 import { REPLAY_MARKER } from "../../legacy/replay-options.ts";
 import { guardMailbox, readEntries, readSteps } from "../../store/steps/read-steps.ts";
 import { type TaskTypeContext } from "../../store/type-context.ts";
+import { ChildNotices } from "./child-notices.ts";
 import { readLargeResults } from "./large-results.ts";
 
 const MAX_KEYS_PER_WRITE = 32;
@@ -77,6 +78,7 @@ export class StepLog {
   #write: (operations: readonly RequestOp[]) => Promise<void>;
   /** Paths whose deletion has begun. A read that overlaps it must not bring them back. */
   readonly #consumed = new Set<ByteString>();
+  readonly #childNotices: ChildNotices;
   readonly #skipped = new Set<ByteString>();
   #loaded: readonly Step[] | null = null;
   readonly #pending: PendingChange[] = [];
@@ -96,6 +98,7 @@ export class StepLog {
     this.#root = keys.steps(delivery.value.id);
     this.#write = write;
     this.run = delivery.value.run ?? delivery.messageId;
+    this.#childNotices = new ChildNotices(keys.childNotices(delivery.value.id));
   }
 
   /** Moves the log of a cached run to the task's next claim. */
@@ -305,7 +308,7 @@ export class StepLog {
     const ops = [...values].map(([path, value]) =>
       value === null ? deleteOp(this.#root + path) : putOp(this.#root + path, value),
     );
-    await this.#write(ops);
+    await this.#write([...ops, ...this.#childNotices.deletionsFor(values, this.seenRevision ?? 0)]);
     for (const [path, value] of values) {
       if (value === null) this.data.delete(path);
       else if (!path.startsWith(OUTPUTS.allEntries)) this.data.set(path, value);

@@ -108,8 +108,11 @@ export class ControlWatch implements LimitsWatch {
   }
 
   async #watch(range: KeyRange, reader: RangeReader, { signal }: AbortController, options: ScanOptions): Promise<void> {
+    const { store, keys } = this.#typeContext;
+    // These notices only prompt reads, so their order among the other keys does not matter.
+    options = { ...options, acceptsEarly: ({ kv }, isCertain) => isCertain && keys.isArrivalNotice(kv.key) };
     try {
-      await outsideTrace(() => scanAndWatch(this.#typeContext.store, range, reader, signal, options));
+      await outsideTrace(() => scanAndWatch(store, range, reader, signal, options));
       if (!signal.aborted) this.#ended.resolve();
     } catch (error) {
       this.#ended.reject(error);

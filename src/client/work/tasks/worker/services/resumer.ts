@@ -7,6 +7,9 @@
  *                   waiting ───▶ delete the notice, because its next holder reads the mailbox
  *                   finished ──▶ delete what has arrived, report the messages, and keep a failed task's outcomes
  *
+ * A worker does not read a task that it runs. If it finds one claimed, it reads it again only after `HELD_MS`, or once the
+ * task's oldest notice is deleted. A suspension does that, in every release, if its worker has seen any notice.
+ *
  * It also completes a cancellation whose client or holder has stopped, and deletes the steps of a retry that was abandoned.
  * It completes or gives up an abandoned rewind.
  */
@@ -38,6 +41,8 @@ const CANCELLATION_GRACE_MS = 2_000;
 const MAX_CANCELLATION_GRACE_MS = 60_000;
 const RETRY_GRACE_MS = 60_000;
 const RECHECK_MS = 30_000;
+/** Also the longest delay of a resumption, if a holder has suspended its task without having seen a notice, and then stopped. */
+const HELD_MS = 500;
 
 interface Notice extends StoredNotice {
   readonly modRevision: number;
@@ -47,16 +52,28 @@ interface Notice extends StoredNotice {
   timer: Scheduled | null;
 }
 
+/** A task that was found claimed. */
+interface Hold {
+  /** Its oldest notice at that time. */
+  readonly witness: StoredNotice;
+  readonly timer: Scheduled;
+  hasSkippedCheck: boolean;
+}
+
 export class Resumer implements Service {
   readonly section: Section = "notices";
   readonly #typeContext: TaskTypeContext;
   readonly #fleet: FleetView;
+  readonly #isRunning: (id: string) => boolean;
   readonly #loop: CheckLoop;
   /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
   readonly #notices = new Map<string, Map<ByteString, Notice>>();
   readonly #laterChecks = new Map<string, Scheduled>();
+  readonly #holds = new Map<string, Hold>();
 
-  constructor(typeContext: TaskTypeContext, fleet: FleetView) {
+  /** @param isRunning whether this worker runs the task's handler, and will call `onReleased` */
+  constructor(typeContext: TaskTypeContext, fleet: FleetView, isRunning: (id: string) => boolean) {
+    this.#isRunning = isRunning;
     this.#typeContext = typeContext;
     this.#fleet = fleet;
     this.#loop = new CheckLoop(typeContext, "resume suspended tasks", (id, ctx) => this.#check(id, ctx));
@@ -65,8 +82,12 @@ export class Resumer implements Service {
   onEvent(signal: Signal, { key, createRevision, modRevision }: KeyValue, exists: boolean): void {
     if (signal.type !== "notice" && signal.type !== "cancellation") return;
     const { id } = signal;
-    if (!exists) return this.#forget(id, key);
     const { keys } = this.#typeContext;
+    const witness = this.#holds.get(id)?.witness;
+    // An event that was overtaken is missing, so a new creation revision also shows a deletion.
+    const isWitnessGone = key === witness?.key && (!exists || createRevision !== witness.createRevision);
+    if (isWitnessGone || !keys.isArrivalNotice(key)) this.#endHold(id);
+    if (!exists) return this.#forget(id, key);
     const notices = this.#notices.get(id) ?? new Map<ByteString, Notice>();
     const writerGraceMs =
       key === keys.restoring(id) ? RETRY_GRACE_MS : key === keys.rewinding(id) ? REWIND_GRACE_MS : null;
@@ -99,6 +120,8 @@ export class Resumer implements Service {
 
   /** Called when this worker no longer holds a task, whose notices all workers have left alone. */
   onReleased(id: string): void {
+    this.#holds.get(id)?.timer.cancel();
+    this.#holds.delete(id);
     if (this.hasNotices(id)) this.#loop.notify(id);
   }
 
@@ -108,6 +131,8 @@ export class Resumer implements Service {
     this.#notices.clear();
     for (const timer of this.#laterChecks.values()) timer.cancel();
     this.#laterChecks.clear();
+    for (const { timer } of this.#holds.values()) timer.cancel();
+    this.#holds.clear();
   }
 
   close(): void {
@@ -121,6 +146,8 @@ export class Resumer implements Service {
     if (!this.hasNotices(id)) return false;
     const rewind = this.#dueNotice(id, keys.rewinding(id));
     if (rewind !== undefined) await completeRewind(typeContext, id, rewind, ctx);
+    if (this.#isLeftToHolder(id)) return false;
+    const [oldest] = this.#notices.get(id)?.values() ?? [];
     const [task] = await readTasks(typeContext, [id], true, ctx);
     let change: Change;
     const only = (...success: RequestOp[]): Change => ({
@@ -139,7 +166,9 @@ export class Resumer implements Service {
       return false;
     } else if (task.position === "claimed" || !task.record.hasSteps) {
       // A task without steps keeps its notices, so that its mailbox is deleted when it finishes.
-      if (task.position === "claimed") this.#checkLater(id);
+      if (task.position !== "claimed") return false;
+      this.#beginHold(id, oldest);
+      this.#checkLater(id);
       return false;
     } else {
       const dismissal = this.#dismissal(task, task.record);
@@ -147,6 +176,33 @@ export class Resumer implements Service {
       change = only(dismissal);
     }
     return !(await commit(typeContext, [change], ctx));
+  }
+
+  /** Whether a check can be skipped. `onReleased` or the end of the hold then causes another. */
+  #isLeftToHolder(id: string): boolean {
+    if (this.#notices.get(id)?.has(this.#typeContext.keys.cancellation(id)) === true) return false;
+    const hold = this.#holds.get(id);
+    if (hold !== undefined) return (hold.hasSkippedCheck = true);
+    if (!this.#isRunning(id)) return false;
+    this.#checkLater(id);
+    return true;
+  }
+
+  /** @param witness a notice that was known before the read that found the task claimed */
+  #beginHold(id: string, witness: Notice | undefined): void {
+    if (witness === undefined || this.#notices.get(id)?.get(witness.key)?.createRevision !== witness.createRevision)
+      return;
+    const timer = this.#typeContext.store.clock.after(HELD_MS, () => this.#endHold(id));
+    this.#holds.set(id, { witness, timer, hasSkippedCheck: false });
+  }
+
+  #endHold(id: string): void {
+    const hold = this.#holds.get(id);
+    if (hold === undefined) return;
+    this.#holds.delete(id);
+    hold.timer.cancel();
+    // After the other events of this write, which may delete all notices.
+    if (hold.hasSkippedCheck) this.#typeContext.store.clock.soon(() => this.#loop.notify(id));
   }
 
   /** Returns true if the task has changed, and must be checked again. */
