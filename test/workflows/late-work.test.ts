@@ -6,7 +6,7 @@ import { setUpHandler } from "./handler-fixture.ts";
 const loseRace = ({ receive, sleep }) => Promise.race([(async () => await receive("never"))(), sleep("limit", 1_000)]);
 const onAbort = (signal) => new Promise((_, reject) => signal.addEventListener("abort", () => reject(signal.reason)));
 
-for (const ms of [0, 100, 30_000]) {
+for (const ms of [0, 100, 300, 30_000]) {
   test(`${ms} ms of work outside steps after a hidden lost race still finish, also after a later wait`, async () => {
     const { resultOf, pause, warnings, name, assertClean } = setUpHandler();
     let charges = 0;
@@ -19,7 +19,8 @@ for (const ms of [0, 100, 30_000]) {
       return [charges, task.attempt];
     });
     assert.deepEqual(result, [1, 1]);
-    assert.match(warnings().join(), /QUORATE_WORK_OUTSIDE_STEP/);
+    // Shorter work ends while the run still has its claim, and so is not repeated.
+    assert.match(warnings().join(), ms > 200 ? /QUORATE_WORK_OUTSIDE_STEP/ : /^(?!.*QUORATE_WORK_OUTSIDE_STEP)/);
     await assertClean(name);
   });
 }

@@ -74,7 +74,7 @@ async function inputsWith(validate) {
     async (input, { sleep }) => {
       inputs.push({ ...input, list: [...input.list] });
       input.list.push("modified");
-      await sleep("s", 100);
+      await sleep("s", 1_000);
     },
     { schema: { "~standard": { version: 1, validate: (value) => validate(value, inputs.length) } } },
   );

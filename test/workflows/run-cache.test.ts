@@ -294,7 +294,7 @@ for (const [name, use] of Object.entries(USES)) {
 
 test("a run that is evicted while its task is being started leaves the task to a replay, without using an attempt", async () => {
   const handler = async (_, task) => [await task.call("item", child, 7), task.attempt];
-  const { run, runs, start, type, assertEvicted } = cachingFleet(handler);
+  const { run, runs, start, type, assertEvicted } = cachingFleet(handler, { limits: { stayMs: 0 } });
   const { store, q } = start();
   const child = q.tasks.type("child");
   let hasSuspended = false;

@@ -22,7 +22,12 @@ export function stepsDefaults(seed: number): { readonly members: number; readonl
 
 /** Has space for about 2 runs, or for as many as a worker keeps. */
 export function runCacheOf(seed: number): RunCacheLimits {
-  return { minSteps: 1, maxAgeMs: seed % 2 === 0 ? 1_000 : 60_000, maxBytes: seed % 3 === 1 ? 100_000 : 1_500_000 };
+  return {
+    stayMs: seed % 5 === 0 ? 0 : 200,
+    minSteps: 1,
+    maxAgeMs: seed % 2 === 0 ? 1_000 : 60_000,
+    maxBytes: seed % 3 === 1 ? 100_000 : 1_500_000,
+  };
 }
 
 /** Adds client processes that run workflows to a plan. */

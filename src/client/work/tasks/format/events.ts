@@ -54,6 +54,8 @@ export interface Suspending extends Yielding {
   readonly hasNotices: boolean;
   /** Whether it is a cleanup step that waits, so that the cancellation request does not resume the task. */
   readonly isCleaningUp?: boolean;
+  /** See `Suspension`. */
+  readonly isDue?: boolean;
 }
 
 export interface MovedBackoffs {

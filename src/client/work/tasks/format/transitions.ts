@@ -384,7 +384,7 @@ class OpenTask {
 
   /** The transaction looks for a notice that the holder has not seen, or a cancellation, and then makes the task due at once. */
   #suspend(event: Suspending): Writes {
-    const { suspension, seenRevision, hasNotices, isCleaningUp = false } = event;
+    const { suspension, seenRevision, hasNotices, isCleaningUp = false, isDue = false } = event;
     const [space, record] = [this.#space, this.#record];
     const { id } = this.#task;
     const notices = space.keys.notices(id);
@@ -397,12 +397,10 @@ class OpenTask {
       putOp(this.#yieldTarget(event, next.dueMs).messageKey, value),
       this.#put(next),
     ];
-    const request = {
-      compare,
-      success: delay({ ...record, ...suspension }),
-      failure: delay({ ...record, dueMs: this.#now }),
-    };
-    const success: RequestOp[] = [deleteOp(this.#message.key), { type: "txn", request }];
+    const resume = delay({ ...record, dueMs: this.#now });
+    const request = { compare, success: delay({ ...record, ...suspension }), failure: resume };
+    const moves: RequestOp[] = isDue ? resume : [{ type: "txn", request }];
+    const success = [deleteOp(this.#message.key), ...moves];
     if (hasNotices) success.push(deletePrefixOp(notices));
     return this.#release({ success, wakeKeys: this.#yieldTarget(event, 0).wakeKeys }, "uncounted", event);
   }

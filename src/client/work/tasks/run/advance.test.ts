@@ -21,6 +21,9 @@ const EVENTS = {
   throw: { type: "throw", thrown: 1 },
   use: { type: "use" },
   evict: { type: "evict" },
+  wait: { type: "wait" },
+  waitEnded: { type: "waitEnded", mayContinue: true },
+  waitEndedWithoutSlot: { type: "waitEnded", mayContinue: false },
   replayed: { type: "replayed" },
   outOfTime: { type: "outOfTime" },
   idle: { type: "idle" },
@@ -44,6 +47,7 @@ const after = (...names) => names.reduce((state, name) => advance(state, EVENTS[
 const STATES = {
   new: NEW_RUN,
   running: after("start"),
+  waiting: after("start", "wait"),
   leaving: after("start", "outOfTime"),
   thrown: after("start", "throw"),
   stopping: after("start", "timeout"),
@@ -66,7 +70,9 @@ function describe(state, event) {
   if (next === null) return null;
   const show = (value) => value?.event ?? value;
   const changes = Object.entries(next.state).filter(([name, value]) => value !== state[name]);
-  const commands = next.commands.map(({ type, commits, isEvicted }) => type + (commits || isEvicted ? "!" : ""));
+  const commands = next.commands.map(
+    ({ type, commits, isEvicted, needsSlot, isDue }) => type + (commits || isEvicted || needsSlot || isDue ? "!" : ""),
+  );
   return [...changes.map(([name, value]) => `${name}=${show(value)}`), ...commands].join(" ");
 }
 
@@ -75,7 +81,12 @@ const EVICT = "uncache! closeSteps abortSignal";
 const EVICTED = { caching: `stage=closing ${EVICT}`, cached: `stage=ended ${EVICT}` };
 const HELD = "new running leaving replaying cleaning";
 const SETTLING = "thrown finishing finishingLeaving returned failing closing ended";
-const aborts = (event, states) => ({ [states]: `abort=${event} stop reject stopTimers`, ...EVICTED });
+const aborts = (event, states) => ({
+  [states]: `abort=${event} stop reject stopTimers`,
+  ...EVICTED,
+  waiting: "suspend evict",
+});
+const ownAbort = (event) => `stage=running abort=${event} endWait stop reject stopTimers`;
 const starts = (change) => ({
   new: change,
   "stopping aborted": "reject",
@@ -84,12 +95,15 @@ const starts = (change) => ({
 });
 const returns = (ending, change) => ({
   "running leaving stopping": change,
+  waiting: change.includes("stage")
+    ? change.replace(/\S+$/, "endWait! $&")
+    : `stage=running ending=${ending} endWait! resolve`,
   aborted: `ending=${ending} reportLateWork`,
   caching: `stage=closing ending=${ending} ${UNCACHE} reportLateWork`,
   cached: `stage=ended ending=${ending} ${UNCACHE} reportLateWork`,
 });
 
-/** For each event, what it does in the states that it changes. `!` marks a commit or an eviction. */
+/** For each event, what it does in the states that it changes. `!` marks a command whose flag is set. */
 const TABLE = {
   start: { ...starts("stage=running callHandler"), cached: "stage=running abort=null continueHandler" },
   startCleanup: starts("stage=replaying isCleanup=true replayHandler"),
@@ -98,17 +112,21 @@ const TABLE = {
   continueWith: returns("continued", "stage=finishing ending=continued finishSteps"),
   throw: {
     "running leaving stopping": "ending=thrown rethrow",
+    waiting: "stage=running ending=thrown endWait! rethrow",
     aborted: "ending=thrown rethrow reportLateWork",
     caching: `stage=closing ending=thrown ${UNCACHE} rethrow reportLateWork`,
     cached: `stage=ended ending=thrown ${UNCACHE} rethrow reportLateWork`,
   },
-  use: { caching: `stage=closing ${UNCACHE}`, cached: `stage=ended ${UNCACHE}` },
-  evict: EVICTED,
+  use: { waiting: "stage=running endWait!", caching: `stage=closing ${UNCACHE}`, cached: `stage=ended ${UNCACHE}` },
+  evict: { ...EVICTED, waiting: "suspend" },
+  wait: { running: "stage=waiting lendSlot" },
+  waitEnded: { waiting: "stage=running endWait!" },
+  waitEndedWithoutSlot: { waiting: "suspend!" },
   replayed: { replaying: "stage=cleaning endReplay" },
   outOfTime: { "running thrown stopping cleaning": "isHandingOver=true", leaving: "" },
   idle: { "leaving finishingLeaving": "handOver" },
   stepsFinished: { finishing: "stage=returned", finishingLeaving: "handOver" },
-  timeout: aborts("abort", `${HELD} ${SETTLING}`),
+  timeout: { ...aborts("abort", `${HELD} ${SETTLING}`), waiting: ownAbort("abort") },
   cancel: {
     ...aborts("cancel", "closing ended"),
     "new running leaving thrown finishing finishingLeaving returned failing":
@@ -116,22 +134,29 @@ const TABLE = {
   },
   drain: aborts("drainTimeout", HELD),
   drainWithSteps: aborts("drainTimeout", `${HELD} ${SETTLING}`),
-  drainToFinish: EVICTED,
-  suspend: aborts("suspend", `${HELD} ${SETTLING}`),
+  drainToFinish: { ...EVICTED, waiting: "suspend evict" },
+  suspend: { ...aborts("suspend", `${HELD} ${SETTLING}`), waiting: ownAbort("suspend") },
   suspendAtRest: {
     ...aborts("suspend", `new leaving replaying cleaning ${SETTLING}`),
     running: "stage=caching abort=suspend cache reject stopTimers",
+    waiting: "stage=caching abort=suspend endWait cache reject stopTimers",
   },
-  close: { [`${HELD} ${SETTLING} stopping aborted`]: "stop", caching: "flushSteps" },
+  close: {
+    [`${HELD} ${SETTLING} stopping aborted`]: "stop",
+    caching: "flushSteps",
+    waiting: "stage=running endWait stop",
+  },
   closeFailed: {
     [`${HELD} thrown finishing finishingLeaving returned`]: "stage=failing awaitSteps",
     failing: "awaitSteps",
+    waiting: "stage=failing endWait awaitSteps",
     "stopping closing aborted ended": "stop",
     caching: "flushSteps",
   },
   stopped: {
     [`${HELD} thrown finishing finishingLeaving failing`]: "stage=closing closeSteps",
     returned: "stage=closing closeSteps!",
+    waiting: "stage=closing endWait closeSteps",
     stopping: "stage=closing closeSteps abortSignal",
     aborted: "closeSteps abortSignal",
     "closing ended": "closeSteps",
@@ -141,6 +166,7 @@ const TABLE = {
     [`${HELD} thrown stopping finishing finishingLeaving failing closing aborted`]: "stage=ended discardSteps",
     returned: "stage=ended discardSteps!",
     ended: "discardSteps",
+    waiting: "stage=ended endWait discardSteps",
     "caching cached": `stage=ended ${EVICT} discardSteps`,
   },
 };
@@ -155,7 +181,9 @@ for (const [name, event] of Object.entries(EVENTS)) {
   });
 }
 
-const ORDER = "new running replaying cleaning finishing returned failing caching cached closing ended".split(" ");
+const ORDER = "new running waiting replaying cleaning finishing returned failing caching cached closing ended".split(
+  " ",
+);
 
 test("the table has every stage", () => {
   assert.deepEqual(new Set(Object.values(STATES).map(({ stage }) => stage)), new Set(ORDER));
@@ -172,10 +200,15 @@ test("every sequence of events keeps the invariants", () => {
       }
       const { stage, isCleanup, ending, abort, isHandingOver } = state;
       const at = `${name} in ${JSON.stringify(before)}`;
-      const isContinued = before.stage === "cached" && stage === "running";
+      const isContinued = ["waiting", "cached"].includes(before.stage) && stage === "running";
       assert.ok(isContinued || ORDER.indexOf(stage) >= ORDER.indexOf(before.stage), at);
       assert.ok(before.stage === "new" || isCleanup === before.isCleanup, at);
-      assert.ok(isCleanup ? stage !== "running" && ending === null : !["replaying", "cleaning"].includes(stage), at);
+      assert.ok(
+        isCleanup
+          ? stage !== "running" && stage !== "waiting" && ending === null
+          : !["replaying", "cleaning"].includes(stage),
+        at,
+      );
       assert.ok(before.ending === null || ending === before.ending, at);
       assert.ok(!["finishing", "returned"].includes(stage) || ["returned", "continued"].includes(ending), at);
       assert.ok(before.abort === null || abort === before.abort || isContinued, at);
@@ -184,6 +217,7 @@ test("every sequence of events keeps the invariants", () => {
       assert.ok(isHandingOver || !before.isHandingOver, at);
       assert.ok(!isHandingOver || !commands.some(({ commits }) => commits), at);
       assert.ok(!state.keepsResults || abort.event === "cancel", at);
+      assert.ok(stage !== "waiting" || (abort === null && ending === null && !isHandingOver), at);
       reached.set(JSON.stringify(state), state);
     }
   }

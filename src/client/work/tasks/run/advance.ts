@@ -13,8 +13,12 @@ export type RunEvent =
   | { readonly type: "start"; readonly isCleanup: boolean }
   | { readonly type: "return"; readonly result: unknown; readonly isContinuation: boolean; readonly hasSteps: boolean }
   | { readonly type: "throw"; readonly thrown: unknown }
-  /** The handler has used its context, or the cache has given up the run. Only a cached run notices either. */
+  /** The handler has used its context, or the cache has given up the run. Only a waiting or cached run notices either. */
   | { readonly type: "use" | "evict" }
+  /** The handler only waits, one of its waits may end soon, and nothing requires a suspension. */
+  | { readonly type: "wait" }
+  /** @param mayContinue whether a slot is free, and still nothing requires a suspension */
+  | { readonly type: "waitEnded"; readonly mayContinue: boolean }
   /** The handler of a cancelled task has registered its cleanup steps, or cannot get further. */
   | { readonly type: "replayed" }
   /** A step was not started, because the worker stops too soon. */
@@ -43,6 +47,12 @@ export type Command =
   /** Aborts the signal and the calls of a cancelled task's handler. */
   | { readonly type: "endReplay" }
   | { readonly type: "handOver" }
+  /** If the worker has no capacity for another waiting run, the event `use` follows. */
+  | { readonly type: "lendSlot" }
+  | { readonly type: "endWait"; readonly needsSlot: boolean }
+  /** Causes the abort `suspend`. With `isDue`, the task resumes at once, on any worker. */
+  | { readonly type: "suspend"; readonly isDue: boolean }
+  | { readonly type: "evict" }
   /** Hands over no more results. Those that only wait for their position are stored first, under the present stage. */
   | { readonly type: "stop" }
   /** @param commits whether the handler's result is committed, so that no later run repeats the unfinished steps */
@@ -63,6 +73,7 @@ export interface Transition {
 /** Returns null if the event changes nothing. */
 export function advance(state: RunState, event: RunEvent): Transition | null {
   if (isCached(state)) return advanceCached(state, event);
+  if (state.stage === "waiting") return advanceWaiting(state, event);
   const { stage, ending, abort, isCleanup, isHandingOver } = state;
   const awaitsHandler = stage !== "new" && ending === null && !isCleanup;
   switch (event.type) {
@@ -88,7 +99,10 @@ export function advance(state: RunState, event: RunEvent): Transition | null {
     }
     case "use":
     case "evict":
+    case "waitEnded":
       return null;
+    case "wait":
+      return isAtRest(state) ? to({ ...state, stage: "waiting" }, { type: "lendSlot" }) : null;
     case "replayed":
       return stage === "replaying" ? to({ ...state, stage: "cleaning" }, { type: "endReplay" }) : null;
     case "outOfTime":
@@ -117,10 +131,46 @@ function onAbort(state: RunState, { abort, facts, mayBeCached }: RunEvent & { ty
   if (abort.event === "cancel" && state.isCleanup) return null;
   if (advanceAttempt(phaseOf(state), abort.event, facts) === null) return null;
   const rest = [{ type: "reject", thrown: abort.reason }, { type: "stopTimers" }] as const;
-  const isAtRest = mayBeCached && state.stage === "running" && state.ending === null && !state.isHandingOver;
   const keepsResults = abort.event === "cancel" && !isClosed(state);
-  if (abort.event !== "suspend" || !isAtRest) return to({ ...state, abort, keepsResults }, { type: "stop" }, ...rest);
+  if (abort.event !== "suspend" || !mayBeCached || !isAtRest(state))
+    return to({ ...state, abort, keepsResults }, { type: "stop" }, ...rest);
   return to({ ...state, stage: "caching", abort }, { type: "cache", suspension: abort.suspension }, ...rest);
+}
+
+function isAtRest({ stage, ending, abort, isHandingOver }: RunState): boolean {
+  return stage === "running" && ending === null && abort === null && !isHandingOver;
+}
+
+/** The handler must not notice where it waits. So whatever would abort it from outside suspends it, which runs no `catch`. */
+function advanceWaiting(state: RunState, event: RunEvent): Transition | null {
+  const running = (needsSlot: boolean): Transition =>
+    followedBy(event, to({ ...state, stage: "running" }, { type: "endWait", needsSlot }));
+  switch (event.type) {
+    case "waitEnded":
+      return event.mayContinue ? running(true) : to(state, { type: "suspend", isDue: true });
+    case "use":
+    case "return":
+    case "throw":
+      return running(true);
+    case "evict":
+      return to(state, { type: "suspend", isDue: false });
+    case "abort": {
+      const isOwn = ["suspend", "abort", "postpone"].includes(event.abort.event);
+      return isOwn ? running(false) : to(state, { type: "suspend", isDue: false }, { type: "evict" });
+    }
+    case "close":
+    case "stopped":
+    case "discard":
+      return running(false);
+    case "start":
+    case "wait":
+    case "replayed":
+    case "outOfTime":
+    case "idle":
+    case "stepsFinished":
+    case "stepsClosed":
+      return null;
+  }
 }
 
 /** A cached run has no claim, so it ends as soon as anything happens to it, as it would have at its suspension. */
@@ -142,6 +192,8 @@ function advanceCached(state: RunState, event: RunEvent): Transition | null {
     case "abort":
     case "discard":
       return uncached(state, event, true);
+    case "wait":
+    case "waitEnded":
     case "replayed":
     case "outOfTime":
     case "idle":
@@ -154,8 +206,12 @@ function advanceCached(state: RunState, event: RunEvent): Transition | null {
 /** Ends a cached run, and then applies the event. */
 function uncached(cached: RunState, event: RunEvent, isEvicted: boolean): Transition {
   const { state, commands } = closed({ ...cached, stage: cached.stage === "caching" ? "closing" : "ended" }, false);
+  return followedBy(event, to(state, { type: "uncache", isEvicted }, ...commands));
+}
+
+function followedBy(event: RunEvent, { state, commands }: Transition): Transition {
   const next = advance(state, event);
-  return to(next?.state ?? state, { type: "uncache", isEvicted }, ...commands, ...(next?.commands ?? []));
+  return to(next?.state ?? state, ...commands, ...(next?.commands ?? []));
 }
 
 /** The steps close before the signal is aborted, whose listeners must not start one. */

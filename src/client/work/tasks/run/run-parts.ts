@@ -24,9 +24,14 @@ export interface RunSlot {
   /** Reports each change in whether the run only waits for a local backoff. */
   setBackingOff(isBackingOff: boolean): void;
   onOutsideSteps(): void;
-  /** Lends the slot to another task while a replay may have left its path. Returns false if too many runs have done so. */
-  beginCheck(): boolean;
-  endCheck(): void;
+  /** Lends the slot to another task, during a wait or the check of a replay's path. Returns false if too many runs have done so. */
+  lend(): boolean;
+  endLoan(): void;
+  isLent(): boolean;
+  /** Whether the run could take a slot now. */
+  isAvailable(): boolean;
+  /** Takes a slot if one is available. */
+  reclaim(): void;
 }
 
 /** The limits that `steps.retryWithinLimits` applies to the further attempts of a step. */
@@ -45,6 +50,8 @@ export interface StepHost {
   /** The shorter of `runMs` and `heartbeatMs`. */
   readonly timeoutMs: number;
   readonly parsedInput: ParsedInput | null;
+  /** For how long the run may keep its claim if it began to wait now, in ms. It is 0 if the task must be suspended. */
+  readonly stayMs: number;
   report(event: RunEvent): Promise<void> | undefined;
   heartbeat(): void;
   /** Adds a log line that is not part of a replay. */
@@ -93,8 +100,6 @@ export interface StepRunnerParts {
   readonly slot: RunSlot | undefined;
   /** Whether the run occupies a slot of its type, its key or a `SharedLimit`, which it cannot lend. */
   readonly holdsLimitSlot?: (() => boolean) | undefined;
-  /** False under a concurrency or rate limit, and in the task's last attempt. */
-  readonly mayStay?: (() => boolean) | undefined;
   readonly retryLimits?: RetryLimits | undefined;
   readonly onStepFailed?: ((event: TaskStepFailed) => void) | undefined;
   readonly onStepDone?: ((name: string) => void) | undefined;
@@ -140,6 +145,8 @@ export interface Call {
   isHanded: boolean;
   /** Whether `PathGuard` has delayed its start. */
   wasHeld: boolean;
+  /** When a delayed child starts, in Unix milliseconds. */
+  notBefore?: number;
 }
 
 /** What differs between the kinds of steps. */

@@ -58,8 +58,19 @@ export interface SchedulerParts {
   readonly suspensionDelayMs: () => number;
   /** Returns a write that must precede a suspension, if there is one. */
   readonly prepareSuspension: () => Promise<unknown> | null;
-  /** @param isCertain whether the handler has begun one of the waits since its last result */
-  readonly onSuspend: (waits: readonly Step[], isCertain: boolean) => void;
+  /** See `StepHost`. */
+  readonly stayMs: () => number;
+  /** Lets the run wait with its claim. Returns false if it may not. */
+  readonly stay: () => boolean;
+  /** Called when the handler no longer awaits a wait. */
+  readonly onMovedOn: () => void;
+  /** Called before waits end. It may suspend the run instead. */
+  readonly onEndings: (endings: readonly Ending[]) => void;
+  /**
+   * @param isCertain whether the handler has begun one of the waits since its last result
+   * @param isDue see `Suspension`
+   */
+  readonly onSuspend: (waits: readonly Step[], isCertain: boolean, isDue: boolean) => void;
   /** Called when no result can be handed over, before any wait ends. */
   readonly onDrained: (hasLiveWaits: () => boolean) => void;
   /** Called when no step, result or request is outstanding. */
@@ -108,6 +119,8 @@ export class Scheduler {
   #hasChanged = false;
   #nextDueAt = NEVER;
   #idleSince: number | null = null;
+  /** When the handler began to wait for its next result. Unlike `#idleSince`, no read of the mailbox changes it. */
+  #waitingSince: number | null = null;
   #timer: Scheduled | null = null;
   #reading: Promise<void> | null = null;
   #hasNotice = false;
@@ -277,7 +290,7 @@ export class Scheduler {
     this.#hasNotice = hasNotice;
     this.#hasUnusedRead = false;
     this.#messages = null;
-    this.#idleSince = null;
+    this.#idleSince = this.#waitingSince = null;
     this.#onChange();
   }
 
@@ -357,6 +370,7 @@ export class Scheduler {
     } else if (next.hand !== null) {
       this.#results.shift();
       this.round += 1;
+      this.#waitingSince = null;
       next.hand();
       this.#schedule();
     }
@@ -377,6 +391,7 @@ export class Scheduler {
       if (this.#isLive(wait)) continue;
       this.#waits.delete(wait);
       this.#dormant.set(wait.call.promise, wait);
+      this.#parts.onMovedOn();
     }
     this.#timer?.cancel();
     const isReadFresh = this.#hasUnusedRead;
@@ -420,6 +435,8 @@ export class Scheduler {
     }
     if (checkAt !== undefined) waits = postponed(waits, checkAt);
     if (endings.some(([wait]) => isHeld(wait))) return this.#dropReservations();
+    if (endings.length > 0) this.#parts.onEndings(endings.map(([, ending]) => ending));
+    if (this.#isStopped) return;
     for (const [wait, ending] of endings) {
       this.#waits.delete(wait);
       this.#hasReportedWait = false;
@@ -501,19 +518,41 @@ export class Scheduler {
   }
 
   #suspend(waits: readonly Wait[]): void {
-    const { clock, suspensionDelayMs, prepareSuspension, onSuspend } = this.#parts;
+    const { clock, suspensionDelayMs, prepareSuspension, stay } = this.#parts;
     this.#idleSince ??= clock.now();
-    const remainingMs = this.#idleSince - clock.now() + suspensionDelayMs();
+    const delayMs = suspensionDelayMs();
+    const remainingMs = this.#idleSince - clock.now() + delayMs;
     if (remainingMs > 0) return this.#checkAgain(waits, remainingMs);
     const preparing = prepareSuspension();
     if (preparing !== null) return this.perform(preparing);
-    const isCertain = waits.some(({ call }) => call.round === this.round);
-    onSuspend(
-      waits.map(({ step }) => step),
-      isCertain,
-    );
+    const stayMs = delayMs > 0 ? 0 : this.#stayMsFor(waits);
+    if (stayMs > 0 && stay()) return this.#checkAgain(waits, stayMs);
+    this.#onSuspend(waits, false);
     // The runner may decline, while steps have attempts left.
     if (!this.#isStopped) this.#checkAgain(waits, Number.POSITIVE_INFINITY);
+  }
+
+  /** Returns for how much longer the run may wait with its claim, or 0 if no wait can end in that time. */
+  #stayMsFor(waits: readonly Wait[]): number {
+    const now = this.#parts.clock.now();
+    const leftMs = (this.#waitingSince ??= now) + this.#parts.stayMs() - now;
+    const mayEnd = ({ step, call }: Wait): boolean =>
+      (needsMailbox(step) ? (call.notBefore ?? 0) : (step.dueAt ?? NEVER)) <= this.#now + leftMs;
+    return leftMs > 0 && waits.some(mayEnd) ? leftMs : 0;
+  }
+
+  /** Suspends a run that waits with its claim. The suspension cannot notice an arrival that the log has read already. */
+  suspendNow(isDue: boolean): void {
+    this.#onSuspend([...this.#waits], isDue || this.#hasUnusedRead || this.isBusy);
+  }
+
+  #onSuspend(waits: readonly Wait[], isDue: boolean): void {
+    const isCertain = waits.some(({ call }) => call.round === this.round);
+    this.#parts.onSuspend(
+      waits.map(({ step }) => step),
+      isCertain,
+      isDue,
+    );
   }
 
   /** Sets the timer for the next due wait, or for `withinMs` if that is sooner. */

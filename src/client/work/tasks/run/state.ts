@@ -12,6 +12,8 @@ export type Stage =
   | "new"
   /** The handler's calls are replayed or started. */
   | "running"
+  /** The handler only waits. The run keeps its claim for a short time, in case a wait ends, and lends its slot. */
+  | "waiting"
   /** The handler of a cancelled task gets only stored results, until it has registered its cleanup steps again. */
   | "replaying"
   /** The cleanup steps run, and the handler's own calls reject. */
@@ -47,18 +49,18 @@ export interface Postponement {
 export interface RunState {
   /**
    * What the run's steps may do.
-   * Invariant: it only moves down the list in `Stage`, except that `cached` returns to `running` or goes to `ended`.
+   * Invariant: it only moves down the list in `Stage`, except that `waiting` and `cached` can return to `running`.
    */
   readonly stage: Stage;
   /**
    * Whether the task was cancelled before this run, which therefore exists only for its cleanup steps.
-   * Invariant: it is fixed at the start. Only such a run is ever `replaying` or `cleaning`, and it is never `running`.
+   * Invariant: it is fixed at the start. Only such a run is ever `replaying` or `cleaning`, and it is never `running` or `waiting`.
    */
   readonly isCleanup: boolean;
   /**
    * How the handler has ended, or null if it has not. `continued` is a call of `continueWith`.
    * Invariant: it is set once, possibly after an abort. It is null in a cleanup, whose outcome is that of its steps,
-   * and in a cached run. It is `returned` or `continued` in the stages `finishing` and `returned`.
+   * and in a waiting or cached run. It is `returned` or `continued` in the stages `finishing` and `returned`.
    */
   readonly ending: "returned" | "continued" | "thrown" | null;
   /**
@@ -70,7 +72,7 @@ export interface RunState {
   /**
    * Whether a step has been left to the next worker, because a drain would probably interrupt it. The task is handed
    * over when its other steps have ended.
-   * Invariant: it is never cleared, and such a run neither commits its handler's result nor is cached.
+   * Invariant: it is never cleared, and such a run neither commits its handler's result, nor waits, nor is cached.
    */
   readonly isHandingOver: boolean;
   /**
@@ -92,7 +94,7 @@ export const NEW_RUN: RunState = {
 
 /** Whether the handler, or its cleanup, is still making calls that start steps. */
 export function isActive({ stage }: RunState): boolean {
-  return stage === "running" || stage === "cleaning";
+  return stage === "running" || stage === "waiting" || stage === "cleaning";
 }
 
 /** Whether a step that has been called may begin an attempt. */

@@ -46,6 +46,8 @@ type Obstacle = "cancelled" | "deadline" | "late" | "exhausted";
 
 interface Collaborators {
   readonly pool: { readonly concurrency: number };
+  /** Whether the worker is draining or paused. */
+  readonly isStopping: () => boolean;
   readonly settler: TaskSettler;
   readonly prefetch: AdaptivePrefetch | null;
   readonly resumer: Resumer;
@@ -60,6 +62,7 @@ export class TaskRunner {
   readonly #starts: StartLimiter;
   readonly #unavailable: UnavailableRuns;
   readonly #resumer: Resumer;
+  readonly #isHeldUp: () => boolean;
   readonly asyncScope: ScopeUser;
   readonly cache: RunCache<Attempt<unknown>>;
   readonly #startTimes: StartTimes;
@@ -72,8 +75,12 @@ export class TaskRunner {
   readonly #singleStarts: Promise<unknown>[] = [];
   #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
 
-  constructor(parts: TaskWorkerParts, { pool, settler, prefetch, resumer, starts, unavailable }: Collaborators) {
+  constructor(
+    parts: TaskWorkerParts,
+    { pool, isStopping, settler, prefetch, resumer, starts, unavailable }: Collaborators,
+  ) {
     this.#resumer = resumer;
+    this.#isHeldUp = () => isStopping() || unavailable.outage.isActive;
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
@@ -101,11 +108,7 @@ export class TaskRunner {
 
   /** Lets a running handler see what has arrived for its task, or aborts it if a rewind has deleted its claim. */
   onNotice(id: string, isInterrupted: boolean): void {
-    if (isInterrupted)
-      this.#running
-        .get(id)
-        ?.delivery.assertClaimed()
-        .catch(() => undefined);
+    if (isInterrupted) this.#running.get(id)?.checkClaim();
     this.#running.get(id)?.notify();
   }
 
@@ -253,7 +256,7 @@ export class TaskRunner {
 
   #partsFor(handler: Handler): AttemptParts {
     const [dependencies, isOutOfTime] = [this.#dependencies, this.#isOutOfTime];
-    return { worker: this.#parts, handler, dependencies, isOutOfTime, cache: this.cache };
+    return { worker: this.#parts, handler, dependencies, isOutOfTime, isHeldUp: this.#isHeldUp, cache: this.cache };
   }
 
   #register(task: ClaimedTask, attempt: Attempt<unknown>): void {

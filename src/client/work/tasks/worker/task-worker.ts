@@ -155,6 +155,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const prefetches = typeof handler === "function" && parts.perKey.fair !== true && limit === undefined;
     this.#runner = new TaskRunner(parts, {
       pool: this.#pool,
+      isStopping: () => this.#isStopping,
       settler: this.#settler,
       prefetch: prefetches ? prefetch : null,
       resumer: this.#resumer,
@@ -234,11 +235,15 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const slots = new RunSlots({
       typeContext,
       pool: this.#pool,
-      isStopping: () => consumer.closing || this.#pause !== null,
+      isStopping: () => this.#isStopping,
       onParkedChange: () => this.#resize(),
     });
     consumer.unstarted().signal.addEventListener("abort", () => slots.handOver(), { once: true });
     return slots;
+  }
+
+  get #isStopping(): boolean {
+    return this.#parts.consumer.closing || this.#pause !== null;
   }
 
   get #parked(): number {
@@ -263,6 +268,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const { consumer, typeContext } = this.#parts;
     this.#pause ??= Promise.withResolvers();
     consumer.pauseClaims(() => this.#checkPause());
+    this.#runner.cache.suspendWaiting();
     this.#slots?.handOver();
     this.#checkPause();
     using ctx = new OperationContext(typeContext.store.clock, options);

@@ -36,6 +36,8 @@ export function needsMailbox({ kind }: Pick<TaskWait, "kind">): boolean {
 export interface Suspension {
   /** Whether the task keeps its `perKey` slot, as it does for its own retries. It is not stored. */
   readonly isRetry?: boolean;
+  /** Whether one of the waits may be over already, so that the task resumes at once. It is not stored. */
+  readonly isDue?: boolean;
   /** When the first wait is due, or `NEVER`. */
   readonly dueMs: number;
   readonly waits: readonly TaskWait[];

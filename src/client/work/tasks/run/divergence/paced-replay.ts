@@ -45,7 +45,7 @@ export class PacedReplay {
     const { typeContext, slot, holdsLimitSlot, log } = this.#parts;
     const { state } = typeContext;
     const { clock, random } = typeContext.store;
-    const delaysOthers = slot?.beginCheck() !== true || holdsLimitSlot?.() === true;
+    const delaysOthers = slot?.lend() !== true || holdsLimitSlot?.() === true;
     const isHurried = delaysOthers && this.#now < state.hurriedUntil;
     this.#pauses ??= pausesOf(log.loaded);
     const baseMs = isHurried ? HURRIED_GRACE_MS : MIN_GRACE_MS + 2 * (this.#pauses.get(missing.started) ?? 0);
@@ -62,7 +62,7 @@ export class PacedReplay {
 
   endGrace(): void {
     if (this.#grace === null) return;
-    this.#parts.slot?.endCheck();
+    this.#parts.slot?.endLoan();
     this.#grace.timer.cancel();
     this.#grace.unblock();
     this.#grace = null;

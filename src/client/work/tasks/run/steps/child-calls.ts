@@ -53,6 +53,7 @@ export function callChild(
     const { heldKey, typeContext } = runner.parts;
     if (heldKey !== undefined && options?.key === heldKey && type.typeContext.type === typeContext.type)
       warnChildNeedsSlot(typeContext, name);
+    call.notBefore = options?.runAt?.getTime() ?? step.startedAt + (options?.delayMs ?? 0);
     // The children of a fan-out take the queue, which spreads them over the workers.
     const startsLocally = (): boolean => runner.pending.isOnly(call.promise) && runner.mayStay;
     const starting = startChild(runner.parts, step, { type, input, options: options ?? {}, isSpawned, startsLocally });

@@ -19,7 +19,7 @@ import { LostReads } from "../divergence/lost-reads.ts";
 import { PathGuard } from "../divergence/path-guard.ts";
 import { RetriedOrder } from "../divergence/retried-order.ts";
 import { StepPromise } from "../guesses/step-promise.ts";
-import { suspensionFor } from "../log/waits.ts";
+import { type Ending, suspensionFor } from "../log/waits.ts";
 import { Replay } from "../replay.ts";
 import type { Actions, Call, Finish, StepCalls, StepHost, StepRunnerParts } from "../run-parts.ts";
 import { Scheduler } from "../scheduler.ts";
@@ -95,7 +95,14 @@ export class StepRunner implements StepCalls {
       suspensionDelayMs: () => this.lateWork.delaySuspension(this.#calls),
       prepareSuspension: () =>
         this.#stage === "running" || this.isFinishing ? this.results.prepareSuspension(this.replay.lastResult) : null,
-      onSuspend: (waits, isCertain) => this.#suspend(waits, isCertain),
+      stayMs: () => host.stayMs,
+      stay: () => {
+        if (this.mayStay && this.#isAtRest) void host.report({ type: "wait" });
+        return this.#stage === "waiting";
+      },
+      onMovedOn: () => host.onUse(),
+      onEndings: (endings) => this.#onEndings(endings),
+      onSuspend: (waits, isCertain, isDue) => this.#suspend(waits, isCertain, isDue),
       onDrained: (hasLiveWaits) => {
         this.guard.onDrained(hasLiveWaits);
         this.#storeLosses();
@@ -180,9 +187,9 @@ export class StepRunner implements StepCalls {
     return this.parts.delivery.held && startsSteps(this.host.runState);
   }
 
-  /** Whether the run may wait in this process. It must block no other task, and survive a child that crashes the process. */
+  /** Whether the run could keep its claim in a wait that began now. */
   get mayStay(): boolean {
-    return this.#stage === "running" && this.parts.mayStay?.() === true && this.pending.blockedLock === undefined;
+    return this.#stage === "running" && this.host.stayMs > 0 && this.pending.blockedLock === undefined;
   }
 
   /** Whether the handler has returned, and its result may have to wait for the retries of steps that it has not awaited. */
@@ -550,14 +557,22 @@ export class StepRunner implements StepCalls {
     if (this.#mayLeave) this.host.handOver();
   }
 
-  #suspend(waits: readonly Step[], isCertain: boolean): void {
+  #onEndings(endings: readonly Ending[]): void {
+    if (this.#stage !== "waiting") return;
+    // This task may have been cancelled with its child. Its next claim finds that out before a `catch` can run.
+    const mayBeCancelled = endings.some(({ fields }) => fields.error !== undefined);
+    const mayContinue = !mayBeCancelled && this.host.stayMs > 0 && this.parts.slot?.isAvailable() === true;
+    void this.host.report({ type: "waitEnded", mayContinue });
+  }
+
+  #suspend(waits: readonly Step[], isCertain: boolean, isDue: boolean): void {
     if (!this.#mayLeave) return;
     const lock = this.pending.blockedLock;
     if (lock !== undefined && waits.every(({ kind }) => kind !== "step"))
       warnInterruptedHold(this.parts.typeContext, lock.what);
     // In both cases the calls reject, so the handler is meant to continue.
     if (this.scheduler.hasRefusedStep || lock !== undefined) this.lateWork.ignore();
-    else if (this.#stage === "running") {
+    else if (this.#stage === "running" || this.#stage === "waiting") {
       this.lateWork.watch({ calls: this.#calls, isCertain, timeoutMs: this.host.timeoutMs });
     }
     warnWithheldMessage(this.parts.typeContext, this.parts.delivery.value.id, waits, this.parts.log);
@@ -566,7 +581,7 @@ export class StepRunner implements StepCalls {
     const isRetry =
       this.parts.retryLimits !== undefined && waits.some(({ kind, failures = 0 }) => kind === "step" && failures > 0);
     const canContinue = lock === undefined && this.#isAtRest;
-    this.host.suspend({ ...suspensionFor(waits), isRetry }, canContinue ? { isCertain } : undefined);
+    this.host.suspend({ ...suspensionFor(waits), isRetry, isDue }, canContinue ? { isCertain } : undefined);
   }
 
   /** Whether the store has all that the run knows, and none of its steps is running or between attempts. */

@@ -69,7 +69,9 @@ export interface AttemptParts extends Pick<StepHost, "isOutOfTime"> {
   readonly worker: TaskWorkerParts;
   readonly handler: Handler;
   readonly dependencies: (task: ClaimedTask) => Promise<readonly TaskOutcome[]>;
-  readonly cache?: Pick<RunCache<Attempt<unknown>>, "add" | "delete">;
+  readonly cache?: RunCache<Attempt<unknown>>;
+  /** Whether the worker is draining, paused or in an outage, and so keeps no waiting run. */
+  readonly isHeldUp?: () => boolean;
 }
 
 type Waiter = Pick<PromiseWithResolvers<unknown>, "resolve" | "reject">;
@@ -201,7 +203,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   suspend(suspension: Suspension, rest?: { readonly isCertain: boolean }): void {
     // Unless it has just begun a wait, the handler may be working outside steps. Its reaction to the signal shows that.
     const isIdle = rest !== undefined && (rest.isCertain || this.#controller === null);
-    const mayBeStale = this.#mayKeepFence || (this.#mayKeepState && this.#saved.hasCheckpoints);
+    const mayBeStale = this.#mayKeepFence || this.#mayKeepOldState;
     this.#abort({ event: "suspend", reason: taskSuspended(this.id), suspension }, isIdle && !mayBeStale);
   }
 
@@ -250,7 +252,8 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   // The commands.
 
   #perform(command: Command): Promise<void> | void {
-    const [steps, waiter] = [this.#steps, this.#waiter];
+    const [self, steps, waiter] = [this as Attempt<unknown>, this.#steps, this.#waiter];
+    const [{ cache }, { slot }] = [this.#parts, this.#task];
     switch (command.type) {
       case "callHandler":
         return this.#callHandler();
@@ -278,6 +281,20 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
       }
       case "handOver":
         return this.handOver();
+      case "lendSlot":
+        if (cache?.addWaiting(self) !== true || slot?.lend() !== true) return this.onUse();
+        return this.pauseTimers(true);
+      case "endWait":
+        cache?.deleteWaiting(self);
+        if (!command.needsSlot) return;
+        slot?.reclaim();
+        slot?.endLoan();
+        this.pauseTimers(false);
+        return steps?.scheduler.wake();
+      case "suspend":
+        return steps?.scheduler.suspendNow(command.isDue);
+      case "evict":
+        return this.onEvicted();
       case "stop":
         steps?.scheduler.stop();
         return this.report({ type: "stopped" });
@@ -292,12 +309,12 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
       case "flushSteps":
         return steps?.parts.log.flush();
       case "cache":
-        if (this.#parts.cache?.add(this as Attempt<unknown>, command.suspension) !== true) return this.onUse();
+        if (cache?.add(self, command.suspension) !== true) return this.onUse();
         steps?.scheduler.stop();
         return this.#holds.onGrant(() => this.#parts.worker.typeContext.store.clock.soon(() => this.onUse()));
       case "uncache":
         if (command.isEvicted) steps?.lateWork.onAbort();
-        return this.#parts.cache?.delete(this as Attempt<unknown>);
+        return cache?.delete(self);
       case "reportLateWork":
         return steps?.lateWork.onWork();
     }
@@ -367,6 +384,21 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
 
   isOutOfTime(longestStepMs: number): boolean {
     return this.#task.onShutdown !== "finish" && this.#parts.isOutOfTime(longestStepMs);
+  }
+
+  get stayMs(): number {
+    const { cache, isHeldUp } = this.#parts;
+    const mayStay = isHeldUp?.() === false && this.#task.mayStay && !this.#mayKeepOldState;
+    return mayStay ? (cache?.stayMsOf(this as Attempt<unknown>) ?? 0) : 0;
+  }
+
+  get #mayKeepOldState(): boolean {
+    return this.#mayKeepState && this.#saved.hasCheckpoints;
+  }
+
+  /** Aborts the attempt if its claim is gone. */
+  checkClaim(): void {
+    this.#task.delivery.assertClaimed().catch(() => undefined);
   }
 
   get storedSteps(): number {

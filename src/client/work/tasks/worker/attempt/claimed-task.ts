@@ -50,7 +50,7 @@ import { readResumed } from "./cached-claim.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
-import { holdsLimitSlot, isLimited, retryLimitsOf } from "./retry-limits.ts";
+import { hasRateOrPause, holdsLimitSlot, retryLimitsOf } from "./retry-limits.ts";
 import { TaskJournal } from "./task-journal.ts";
 import { HeldMessage } from "./task-message.ts";
 
@@ -199,6 +199,16 @@ export class ClaimedTask {
     return holdWhileWaiting && concurrency !== undefined;
   }
 
+  /**
+   * Whether a wait may keep the claim. A limit must see the task leave and start again. A crash meanwhile costs an attempt,
+   * and the task's child may cause one in each of its own. So a task risks only its first, and only if it has another.
+   */
+  get mayStay(): boolean {
+    const [parts, { isSuspect, value }] = [this.#parts, this.delivery];
+    if (this.slot === undefined || isSuspect || this.attemptsUsed > 1 || this.#attempts === 1) return false;
+    return !holdsLimitSlot(parts, value.key) && !hasRateOrPause(parts, value.key);
+  }
+
   /** With `retryWithinLimits`, when the earliest backoff of the task's steps ends. Valid after `load`. */
   get retryDueAt(): number | undefined {
     if (this.#parts.steps.retryWithinLimits !== true || this.#hasCachedLog) return undefined;
@@ -288,7 +298,6 @@ export class ClaimedTask {
       policy: { steps: this.#parts.steps, attempts: this.#attempts, retry: this.#parts.retry },
       slot: this.slot,
       holdsLimitSlot: () => holdsLimitSlot(this.#parts, key),
-      mayStay: () => this.attemptsUsed < this.maxAttempts && !isLimited(this.#parts, key),
       retryLimits: retryLimitsOf(this.#parts, key),
       completions: this.completions,
       delivery: this.delivery,
@@ -479,7 +488,10 @@ export class ClaimedTask {
     await delivery.settleWith(this.#changeOf({ type: "continue", job, staged, carried, effects, keepsSlot }));
   }
 
-  async suspend({ dueMs, waits, isRetry = false }: Suspension, keepsSlot: boolean = this.keepsSlot): Promise<void> {
+  async suspend(
+    { dueMs, waits, isRetry = false, isDue = false }: Suspension,
+    keepsSlot: boolean = this.keepsSlot,
+  ): Promise<void> {
     const { delivery, isCleaningUp } = this;
     keepsSlot ||= isRetry && this.#parts.overrides.limitsOf(delivery.value.key).concurrency !== undefined;
     const suspension = { dueMs: Math.min(dueMs, this.#deadlineAt), waits };
@@ -494,6 +506,7 @@ export class ClaimedTask {
       hasNotices,
       keepsSlot,
       isCleaningUp,
+      isDue,
     } as const;
     await delivery.settleWith(this.#changeOf(event, task));
   }

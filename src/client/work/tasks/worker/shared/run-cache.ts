@@ -1,10 +1,9 @@
 /**
- * Keeps the handlers of suspended tasks in memory, so that a loop of waits need not replay its steps after each one.
+ * Bounds the runs that a worker keeps in memory while they only wait, so that their tasks continue without a replay.
  *
- *     running ─suspend─▶ cached ─this worker claims the task, and `../attempt/cached-claim.ts` finds it unchanged─▶ running
- *                          └─evict─▶ ended, as after any suspension
- *
- * The task is suspended in the store as always, so a cached run holds nothing there, and may be evicted at any time.
+ * A waiting run first keeps its claim for a short time, which saves the suspension, the resumption and the next claim.
+ * Its task is then suspended, and a long run is cached. It continues if this worker claims the task, and `cached-claim.ts`
+ * finds that unchanged. A cached run holds nothing in the store, and may be evicted at any time.
  */
 import type { Scheduled } from "../../../../../environment.ts";
 import type { Store } from "../../../../connection/store.ts";
@@ -12,7 +11,9 @@ import type { ScopeUser } from "../../../../context/guesses/async-scope.ts";
 import { needsMailbox, type Suspension } from "../../format/task/record.ts";
 
 export interface RunCacheLimits {
-  /** A shorter replay is cheap, and refreshes what the handler computes outside steps. */
+  /** For how long a waiting run keeps its claim. A crash in that time costs an attempt. */
+  readonly stayMs: number;
+  /** The steps of a cached run. A shorter replay is cheap, and refreshes what the handler computes outside steps. */
   readonly minSteps: number;
   /** For how long after its last replay a run may continue without one. */
   readonly maxAgeMs: number;
@@ -20,8 +21,8 @@ export interface RunCacheLimits {
   readonly maxBytes: number;
 }
 
-export const DEFAULT_LIMITS: RunCacheLimits = { minSteps: 32, maxAgeMs: 60_000, maxBytes: 64 << 20 };
-export const NO_CACHE: RunCacheLimits = { ...DEFAULT_LIMITS, maxBytes: 0 };
+export const DEFAULT_LIMITS: RunCacheLimits = { stayMs: 200, minSteps: 32, maxAgeMs: 60_000, maxBytes: 64 << 20 };
+export const NO_CACHE: RunCacheLimits = { ...DEFAULT_LIMITS, stayMs: 0, maxBytes: 0 };
 
 /**
  * A worker keeps as many runs as its concurrency, because the variables of a handler cannot be measured, and its heap must
@@ -46,7 +47,7 @@ export interface CacheableRun {
   readonly replayedAt: number;
   readonly storedSteps: number;
   readonly storedBytes: number;
-  /** Ends a run that the cache has removed. */
+  /** Ends a run that the cache has removed, or suspends a waiting one. */
   onEvicted(): void;
 }
 
@@ -65,6 +66,7 @@ export class RunCache<Run extends CacheableRun> {
   readonly #limits: RunCacheLimits;
   /** By task ID, in the order of their suspensions. */
   readonly #entries = new Map<string, Entry<Run>>();
+  readonly #waiting = new Set<Run>();
   #bytes = 0;
   #isClosed = false;
 
@@ -73,6 +75,38 @@ export class RunCache<Run extends CacheableRun> {
     this.#pool = pool;
     this.#asyncScope = asyncScope;
     this.#limits = limitsByStore.get(store) ?? DEFAULT_LIMITS;
+  }
+
+  /** Returns for how long the run may keep its claim in a wait that begins now. */
+  stayMsOf(run: Run): number {
+    const { stayMs } = this.#limits;
+    return this.#leftMs(run) > stayMs ? stayMs : 0;
+  }
+
+  /** Returns false if the worker has too many waiting runs. */
+  addWaiting(run: Run): boolean {
+    if (!this.#makeSpace(0)) return false;
+    this.#waiting.add(run);
+    return true;
+  }
+
+  deleteWaiting(run: Run): void {
+    this.#waiting.delete(run);
+  }
+
+  suspendWaiting(): void {
+    for (const run of this.#waiting) run.onEvicted();
+  }
+
+  /** Evicts the cached runs that have waited longest, until another run fits. */
+  #makeSpace(bytes: number): boolean {
+    const maxCached = Math.max(MIN_RUNS, this.#pool.concurrency) - this.#waiting.size;
+    if (maxCached <= 0) return false;
+    for (const id of this.#entries.keys()) {
+      if (this.#entries.size < maxCached && this.#bytes + bytes <= this.#limits.maxBytes) break;
+      this.evict(id);
+    }
+    return true;
   }
 
   /** Called when a run is being suspended. Returns whether it is cached. */
@@ -86,11 +120,7 @@ export class RunCache<Run extends CacheableRun> {
     const bytes = RUN_BYTES + STEP_BYTES * run.storedSteps + 3 * run.storedBytes;
     if (bytes > maxBytes) return false;
     this.evict(run.id);
-    const maxRuns = Math.max(MIN_RUNS, this.#pool.concurrency);
-    for (const id of this.#entries.keys()) {
-      if (this.#entries.size < maxRuns && this.#bytes + bytes <= maxBytes) break;
-      this.evict(id);
-    }
+    if (!this.#makeSpace(bytes)) return false;
     const timer = clock.after(leftMs, () => this.evict(run.id));
     this.#entries.set(run.id, { run, bytes, timer, isReleased: false });
     this.#bytes += bytes;
@@ -136,6 +166,7 @@ export class RunCache<Run extends CacheableRun> {
   /** Evicts all runs, and takes no more. */
   close(): void {
     this.#isClosed = true;
+    this.suspendWaiting();
     for (const id of this.#entries.keys()) this.evict(id);
   }
 

@@ -4,7 +4,7 @@
  * There are `concurrency` slots. A run starts with one, and needs one to call a step's function. A run that only waits for
  * a backoff gives up its slot and is parked: the worker may take one more task. When it is due, it precedes new tasks.
  *
- * A replay that may have left its path is parked too, while it gets time to reach a stored step (`paced-replay.ts`).
+ * A run is also parked in a short wait, and while a replay that may have left its path gets time to reach a stored step.
  *
  * A new task may wait for a limiter that a parked run holds. To prevent that deadlock, a run that stays outside any step
  * loses its slot to a run that waits for one. It is not parked, so no further task starts in its place.
@@ -80,8 +80,13 @@ export class RunSlots {
       onOutsideSteps: () => {
         if (hasWaited && this.#waiters.size > 0) this.#release(slot);
       },
-      beginCheck: () => this.#beginCheck(slot),
-      endCheck: () => this.#unpark(slot),
+      lend: () => this.#lend(slot),
+      endLoan: () => this.#unpark(slot),
+      isLent: () => this.#parked.has(slot),
+      isAvailable: () => this.#isAvailable(slot),
+      reclaim: () => {
+        if (this.#isAvailable(slot)) this.#holders.set(slot, null);
+      },
       leave: () => {
         slot.user = null;
         this.#waiters.get(slot)?.resolve();
@@ -117,8 +122,12 @@ export class RunSlots {
     this.#timer = null;
   }
 
+  #isAvailable(slot: WorkerSlot): boolean {
+    return this.#holders.has(slot) || this.#holders.size < this.#parts.pool.concurrency;
+  }
+
   #acquire(slot: WorkerSlot): Promise<void> | undefined {
-    if (this.#holders.has(slot) || this.#holders.size < this.#parts.pool.concurrency) {
+    if (this.#isAvailable(slot)) {
       this.#holders.set(slot, null);
       return undefined;
     }
@@ -148,20 +157,19 @@ export class RunSlots {
         "throw unavailable() during an outage, or lower steps.localBackoffMs";
       return this.#warn("parked runs", problem);
     }
-    this.#park(slot);
+    this.#park(slot, slot.task.storedBytes);
   }
 
-  /** Checks leave half of each limit to backoffs. */
-  #beginCheck(slot: WorkerSlot): boolean {
-    const bytes = this.#parkedBytes + slot.task.storedBytes;
-    if (this.#parked.size >= MAX_PARKED_RUNS / 2 || bytes > MAX_PARKED_BYTES / 2) return false;
+  /** Loans leave half of each limit to backoffs. */
+  #lend(slot: WorkerSlot): boolean {
+    const bytes = slot.task.storedBytes;
+    if (this.#parked.size >= MAX_PARKED_RUNS / 2 || this.#parkedBytes + bytes > MAX_PARKED_BYTES / 2) return false;
     this.#release(slot);
-    this.#park(slot);
+    this.#park(slot, bytes);
     return true;
   }
 
-  #park(slot: WorkerSlot): void {
-    const bytes = slot.task.storedBytes;
+  #park(slot: WorkerSlot, bytes: number): void {
     this.#parked.set(slot, bytes);
     this.#parkedBytes += bytes;
     this.#parts.onParkedChange();

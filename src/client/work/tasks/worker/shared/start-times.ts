@@ -12,6 +12,7 @@ const LATEST_MS = 200;
 
 interface Started {
   readonly delivery: { readonly claim: Pick<Claim, "beforeBatch"> };
+  readonly slot: { isLent(): boolean } | undefined;
   storeStartTime(): void;
 }
 
@@ -19,6 +20,7 @@ export class StartTimes {
   readonly #clock: Clock;
   /** In the order of their starts. */
   readonly #startedAt = new Map<Started, number>();
+  readonly #postponed = new Set<Started>();
   #scheduled: { readonly timer: Scheduled; readonly beforeBatch: Set<() => void> } | null = null;
 
   constructor(clock: Clock) {
@@ -33,6 +35,7 @@ export class StartTimes {
   /** Call this when the handler has ended. */
   delete(task: Started): void {
     this.#startedAt.delete(task);
+    this.#postponed.delete(task);
   }
 
   #schedule(): void {
@@ -57,13 +60,18 @@ export class StartTimes {
 
   /** Returns whether any was due. */
   #storeDue(): boolean {
-    const { size } = this.#startedAt;
-    const before = this.#clock.now() - EARLIEST_MS;
+    const now = this.#clock.now();
+    let isAnyDue = false;
     for (const [task, startedAt] of this.#startedAt) {
-      if (startedAt > before) break;
+      if (startedAt > now - EARLIEST_MS) break;
+      isAnyDue = true;
       this.#startedAt.delete(task);
-      task.storeStartTime();
+      // A run in a wait is about to be suspended, unless it is a loop of short waits.
+      if (task.slot?.isLent() === true && !this.#postponed.has(task)) {
+        this.#postponed.add(task);
+        this.#startedAt.set(task, now + LATEST_MS - EARLIEST_MS);
+      } else task.storeStartTime();
     }
-    return this.#startedAt.size < size;
+    return isAnyDue;
   }
 }
