@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { cachingFleet, collect } from "./run-cache-fixture.ts";
-import { onWrite, puts } from "./store-faults.ts";
+import { killAtWrite, onWrite, puts } from "./store-faults.ts";
 
 const fleet = (handler, options = {}) => cachingFleet(handler, { steps: 0, options });
 
@@ -204,4 +204,51 @@ test("a cancellation of a waiting parent and its child runs no catch", async () 
   await tools.run(task.cancel());
   await assert.rejects(tools.run(task.result()), { code: "TASK_CANCELLED" });
   assert.deepEqual(caught, []);
+});
+
+test("the end of a lone wait shares the write of the next call", async () => {
+  const { run, start, type, settle } = fleet(async (_, task, { child }) => {
+    for (let n = 0; n < 20; n++) await task.call("item", child, n);
+    for (let n = 0; n < 20; n++) await task.sleep("pause", 10);
+  });
+  const { store } = start();
+  await settle();
+  let writes = 0;
+  onWrite(store, (each) => void (writes += Number(puts(each, /\/steps\/.*\/s\//))));
+  await run(type.run(null));
+  assert.equal(writes, 41);
+});
+
+test("the end of a lone wait is stored at once if no call follows", async () => {
+  const tools = fleet(async (_, task, { pause }) => (await task.receive("m")) && (await pause(60_000)));
+  tools.start();
+  const task = await waiting(tools);
+  await tools.run(task.send("m", "a"));
+  await tools.world.advance(20);
+  const { steps } = await tools.run(task.status({ details: true }));
+  assert.deepEqual(
+    steps.map(({ state }) => state),
+    ["done"],
+  );
+});
+
+test("after a crash at any write, the calls that follow a lone wait keep their history", async () => {
+  for (let at = 0, isKilled = true; isKilled; at++) {
+    const effects = [];
+    const { run, start, type, connect } = fleet(async (_, task, { child }) => {
+      const first = await task.receive("m");
+      const effect = () => effects.push(first) && first;
+      const all = await Promise.all([task.call("a", child, first), task.call("b", child, 2), task.step("c", effect)]);
+      const last = await task.receive("m");
+      return [...all, await task.step("d", () => last, { recordStart: false })];
+    });
+    const task = await run(type.submit(null));
+    for (const value of ["x", "y"]) await run(task.send("m", value));
+    const doomed = connect();
+    const killed = killAtWrite(doomed, at);
+    start({ client: doomed });
+    isKilled = (await run(Promise.race([killed, task.result()]))) === "killed";
+    start();
+    assert.deepEqual([await run(task.result()), new Set(effects)], [["x", 2, "x", "y"], new Set(["x"])]);
+  }
 });

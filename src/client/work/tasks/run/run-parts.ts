@@ -124,6 +124,8 @@ export interface Finish {
     Partial<Pick<Step, "value" | "message" | "error" | "thrownCause" | "isReplaceable" | "effects" | "parsed">>;
   readonly consumed: readonly ByteString[];
   readonly writes?: StepWrites;
+  /** Whether every later run would end the step alike, from what is durable already. Its write then need not come first. */
+  readonly isRepeatable?: boolean;
 }
 
 /** One call of the handler. */

@@ -82,6 +82,10 @@ export class StepLog {
   readonly #skipped = new Set<ByteString>();
   #loaded: readonly Step[] | null = null;
   readonly #pending: PendingChange[] = [];
+  /** See `writeWithNext`. */
+  #deferred: StepWrites | null = null;
+  /** Settles when the transaction of `writeWith` that has taken the deferred change has ended. No write may overtake it. */
+  #carrying: Promise<void> | null = null;
   #lines: LogPages | null = null;
   #writing: Promise<void> | null = null;
   #failure: { readonly error: unknown } | null = null;
@@ -162,6 +166,21 @@ export class StepLog {
 
   /** Resolves when this change and all earlier ones are stored. After one has failed, all later ones fail. */
   async write(change?: StepChange): Promise<void> {
+    await this.put(this.#valuesOf(change));
+    this.#progressedIn = Math.max(this.#progressedIn, change?.step.attempt ?? 0);
+  }
+
+  /** Stores the end of a wait atomically with the next write. The caller must see to it that one follows. */
+  writeWithNext(change: StepChange): void {
+    this.#deferred = new Map([...(this.#deferred ?? []), ...this.#valuesOf(change)]);
+    this.#progressedIn = Math.max(this.#progressedIn, change.step.attempt ?? 0);
+  }
+
+  get hasDeferred(): boolean {
+    return this.#deferred !== null;
+  }
+
+  #valuesOf(change: StepChange | undefined): StepWrites {
     const values = new Map(change?.writes);
     if (change !== undefined) {
       const { step } = change;
@@ -174,8 +193,7 @@ export class StepLog {
       this.#consumed.add(path);
       this.mailboxPaths.delete(path);
     }
-    await this.put(values);
-    this.#progressedIn = Math.max(this.#progressedIn, change?.step.attempt ?? 0);
+    return values;
   }
 
   /** Keeps a message from the receives of this run. It stays in the store. */
@@ -219,6 +237,11 @@ export class StepLog {
 
   /** Like `write`, for keys that are not steps. They are written atomically. */
   put(values: StepWrites): Promise<void> {
+    if (this.#deferred !== null) [values, this.#deferred] = [new Map([...this.#deferred, ...values]), null];
+    return this.#enqueue(values);
+  }
+
+  #enqueue(values: StepWrites): Promise<void> {
     if (this.#abandoned.length > 0) this.putAhead(this.#abandoned.splice(0).map(discardResult));
     const { promise, resolve, reject } = Promise.withResolvers<void>();
     if (this.#lines !== null) values = new Map([...values, ...this.#lines.take()]);
@@ -230,16 +253,36 @@ export class StepLog {
   }
 
   /** Stores a step through another transaction, which `commit` must fence. Returns false if its comparisons fail. */
-  async writeWith(step: Step, commit: (put: RequestOp) => Promise<boolean>): Promise<boolean> {
-    await this.write();
-    const [path, value] = [PATHS.step(step), encodeItem(step)];
-    const isWritten = await commit(putOp(this.#root + path, value));
-    if (isWritten) this.data.set(path, value);
+  async writeWith(step: Step, commit: (operations: readonly RequestOp[]) => Promise<boolean>): Promise<boolean> {
+    const deferred = this.#deferred;
+    await this.#enqueue(new Map());
+    // Another write has taken the deferred change meanwhile, and must precede this one.
+    if (deferred !== this.#deferred) await this.write();
+    const carried = this.#deferred;
+    const values = new Map(carried).set(PATHS.step(step), encodeItem(step));
+    const committing = commit(this.#operationsOf(values));
+    if (carried !== null) this.#carry(carried, committing);
+    const isWritten = await committing;
+    if (isWritten) this.#apply(values);
     return isWritten;
+  }
+
+  #carry(values: StepWrites, committing: Promise<boolean>): void {
+    const onEnded = (isWritten: boolean): void => {
+      this.#carrying = null;
+      if (isWritten) return;
+      // The next write reports a failure.
+      this.#pending.unshift({ values, resolve: () => undefined, reject: () => undefined });
+      this.#writing ??= this.#writeAll();
+    };
+    this.#deferred = null;
+    this.#carrying = committing.then(onEnded, () => onEnded(false));
   }
 
   /** Resolves when the writes so far are stored or have failed. */
   async flush(): Promise<void> {
+    if (this.#deferred !== null) this.putAhead([new Map()]);
+    if (this.#carrying !== null) await this.#carrying;
     if (this.#writing !== null) await this.#writing;
   }
 
@@ -279,11 +322,13 @@ export class StepLog {
     // Lets the changes of one event share a request.
     await Promise.resolve();
     while (this.#pending.length > 0) {
+      if (this.#carrying !== null) await this.#carrying;
       const values = new Map<ByteString, ByteString | null>();
       const batch = this.#pending.splice(0, this.#mergeInto(values));
       try {
         if (this.#failure !== null) throw this.#failure.error;
-        await this.#commit(values);
+        await this.#write(this.#operationsOf(values));
+        this.#apply(values);
         for (const { resolve } of batch) resolve();
       } catch (error) {
         this.#failure = { error };
@@ -304,11 +349,14 @@ export class StepLog {
     return this.#pending.length;
   }
 
-  async #commit(values: ReadonlyMap<ByteString, ByteString | null>): Promise<void> {
-    const ops = [...values].map(([path, value]) =>
+  #operationsOf(values: StepWrites): RequestOp[] {
+    const operations = [...values].map(([path, value]) =>
       value === null ? deleteOp(this.#root + path) : putOp(this.#root + path, value),
     );
-    await this.#write([...ops, ...this.#childNotices.deletionsFor(values, this.seenRevision ?? 0)]);
+    return [...operations, ...this.#childNotices.deletionsFor(values, this.seenRevision ?? 0)];
+  }
+
+  #apply(values: StepWrites): void {
     for (const [path, value] of values) {
       if (value === null) this.data.delete(path);
       else if (!path.startsWith(OUTPUTS.allEntries)) this.data.set(path, value);

@@ -137,10 +137,10 @@ async function submit(
   const step = { ...started, child };
   const origin = { parent: { type: typeContext.type, id: delivery.value.id }, isSpawned: isSpawned || undefined };
   const inherited = labels({ ...delivery.value.labels, ...options.labels }, "task.call", "labels, with the parent's,");
-  const isWritten = await log.writeWith(step, (put) =>
+  const isWritten = await log.writeWith(step, (success) =>
     type.submit(input, { ...options, labels: inherited, id: child.id }, origin, {
       compare: [delivery.condition],
-      success: [put],
+      success,
       isAwaited: startsLocally(),
     }),
   );

@@ -148,7 +148,12 @@ export class StepResults {
   }
 
   /** Stores a step, and then hands its result to the handler. */
-  finish(started: Step, call: Call, { fields, consumed, writes }: Finish, tracer: StepTracer | null): void {
+  finish(
+    started: Step,
+    call: Call,
+    { fields, consumed, writes, isRepeatable }: Finish,
+    tracer: StepTracer | null,
+  ): void {
     this.#onOutcome(call);
     const { log, delivery } = this.#parts;
     const attempt = fields.state === "failed" || call.resetsAttempts === false ? undefined : delivery.attempt;
@@ -165,7 +170,9 @@ export class StepResults {
       tracer?.recordWait(step);
       return this.#prepare(step, call);
     };
-    this.#scheduler.deliver(step.finished, log.write({ step, consumed, writes }).then(prepare));
+    const change = { step, consumed, writes };
+    if (isRepeatable === true) log.writeWithNext(change);
+    this.#scheduler.deliver(step.finished, isRepeatable === true ? prepare() : log.write(change).then(prepare));
   }
 
   /** Hands an error to the handler without storing it. */

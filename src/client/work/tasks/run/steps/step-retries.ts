@@ -82,9 +82,12 @@ export async function runAttempts(
     backoff = started.error === undefined ? "snoozed" : backoffOf(runner, call, started.dueAt - clock.wallClock());
   if (started.dueAt !== undefined) activity.onBackoff();
   const recordsStart = given.recordStart === true && started.failures === undefined;
-  if (recordsStart) await results.recordStart(started);
+  // The end of a wait is stored before a step can have an effect.
+  const starting = recordsStart ? results.recordStart(started) : parts.log.hasDeferred ? parts.log.write() : null;
+  if (starting !== null) await starting;
   // The stored results, or those that came during that write, may show that this step has lost a race, and was compensated.
-  let dueAt = started.dueAt ?? (recordsStart || call.wasHeld || runner.replay.isBehind ? started.startedAt : undefined);
+  let dueAt =
+    started.dueAt ?? (starting !== null || call.wasHeld || runner.replay.isBehind ? started.startedAt : undefined);
   for (let step = { ...started, dueAt: undefined, error: undefined }; ; ) {
     if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call, backoff);
     if (!runner.mayStart) return;

@@ -37,6 +37,8 @@ import { RunActivity } from "./run-activity.ts";
 import { StepFunctions } from "./step-functions.ts";
 import { StepResults } from "./step-results.ts";
 
+const MAX_DEFERRED_BYTES = 8_192;
+
 export class StepRunner implements StepCalls {
   readonly parts: StepRunnerParts;
   readonly host: StepHost;
@@ -104,6 +106,8 @@ export class StepRunner implements StepCalls {
       onEndings: (endings) => this.#onEndings(endings),
       onSuspend: (waits, isCertain, isDue) => this.#suspend(waits, isCertain, isDue),
       onDrained: (hasLiveWaits) => {
+        // The handler has made no call whose write could carry the end of its last wait.
+        if (log.hasDeferred) this.scheduler.perform(log.write());
         this.guard.onDrained(hasLiveWaits);
         this.#storeLosses();
         if (host.parsedInput?.isTrial === true && !this.guard.isHolding) this.#markInput();
@@ -508,7 +512,15 @@ export class StepRunner implements StepCalls {
 
   wait(step: Step, call: Call): void {
     this.#lostReceives?.add(step, call.promise);
-    this.scheduler.addWait({ step, call, end: (ending) => this.finish(step, call, ending) });
+    const end = (ending: Ending): void =>
+      this.finish(step, call, { ...ending, isRepeatable: this.#isRepeatable(step, call, ending) });
+    this.scheduler.addWait({ step, call, end });
+  }
+
+  /** A lone wait has no order to record. A timeout or an error would decide a path, and a large value needs its own write. */
+  #isRepeatable({ kind, dueAt }: Step, { promise }: Call, { fields: { state, value = "" } }: Ending): boolean {
+    const isDecided = state === "done" && (kind === "sleep" || dueAt === undefined);
+    return isDecided && value.length <= MAX_DEFERRED_BYTES && this.mayStay && this.pending.isOnly(promise);
   }
 
   /** Stores what the function of a step has returned. */
