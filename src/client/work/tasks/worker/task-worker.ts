@@ -148,7 +148,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     const unavailable = new UnavailableRuns(parts, starts, handler);
     this.#outage = unavailable.outage;
     this.#settler = new TaskSettler(parts, this.#events, unavailable);
-    const isRunning = (id: string): boolean => this.#runner.running.get(id)?.delivery.held === true;
+    const isRunning = (id: string): boolean => this.#runner.running.get(id)?.isHeld === true;
     this.#resumer = new Resumer(parts.typeContext, parts.consumer.fleetView(), isRunning);
     const limit = parts.perType?.concurrency ?? parts.perType?.rate;
     // A new key's task would wait behind all prefetched ones, and they would count toward the type's limits.

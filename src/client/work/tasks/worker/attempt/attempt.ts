@@ -396,6 +396,10 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     return this.#mayKeepState && this.#saved.hasCheckpoints;
   }
 
+  get isHeld(): boolean {
+    return this.#task.delivery.held;
+  }
+
   /** Aborts the attempt if its claim is gone. */
   checkClaim(): void {
     this.#task.delivery.assertClaimed().catch(() => undefined);
