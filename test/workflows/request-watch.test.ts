@@ -87,7 +87,7 @@ for (const afterMs of [0, 100, 5_000]) {
 for (const replyMs of [0, 100, 5_000]) {
   test(`a reply after ${replyMs} ms arrives although the revision of the send was compacted`, async () => {
     const { run, ask, caller } = await setUp(replyAfter(replyMs));
-    const watch = caller.watch;
+    const watch = caller.watch.bind(caller);
     caller.watch = ({ startRevision }) => {
       caller.watch = watch;
       throw storeErrors.compacted(startRevision, startRevision + 1);
@@ -99,7 +99,7 @@ for (const replyMs of [0, 100, 5_000]) {
 
   test(`a reply after ${replyMs} ms arrives although the response to the send was lost`, async () => {
     const { run, ask, caller } = await setUp(replyAfter(replyMs));
-    const txn = caller.txn;
+    const txn = caller.txn.bind(caller);
     caller.txn = async (request, call) => {
       const response = await txn(request, call);
       if (writesOf(request).length === 0) return response;

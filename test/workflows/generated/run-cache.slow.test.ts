@@ -32,7 +32,7 @@ test("they do so beside workers of the latest release", { skip: missingHistory(L
 
 test("generated programs meet crashes, drains, cancellations and rewinds in short waits", async (t) => {
   const [events, waiting] = [new Set(), new Set()];
-  const { report } = Attempt.prototype;
+  const report = Reflect.get(Attempt.prototype, "report");
   t.mock.method(Attempt.prototype, "report", function (event) {
     if (this.runState.stage === "waiting") events.add(event.abort?.event ?? event.type);
     const result = report.call(this, event);

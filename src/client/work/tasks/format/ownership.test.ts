@@ -17,6 +17,7 @@ const OTHER_WRITERS = {
   "limits/override-view.ts": "the end of a limit key's pause",
   "limits/rate-window.ts": "the rate counter of a limit key",
   "limits/set-limits.ts": "the overrides of a limit key",
+  "run/log/child-notices.ts": "the deletion of notices",
   "run/log/step-log.ts": "steps",
   "run/steps/late-work.ts": "the delay of a suspension, among the steps",
   "worker/attempt/attempt.ts": "the application's keys, through the guard",

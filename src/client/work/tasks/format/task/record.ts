@@ -79,7 +79,7 @@ export interface Job {
   readonly trace?: Carrier | undefined;
   /** The task that has called this one, and gets its outcome. */
   readonly parent?: TaskReference | undefined;
-  /** Set for a child of `spawn`. 0.11 neither stores nor retains it, and a child without it counts as one of `call`. */
+  /** Set for a child of `spawn`. A legacy worker neither stores nor retains it, and a child without it counts as one of `call`. */
   readonly isSpawned?: true | undefined;
   /** After a retry or a continuation: what the keys of the steps are derived from, in place of the message ID. */
   readonly run?: string | undefined;

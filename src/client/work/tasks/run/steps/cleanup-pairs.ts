@@ -64,7 +64,7 @@ export class CleanupPairs {
 
   /**
    * Returns a function that finds the last step of a cleanup, once the replay has ended. The records add the steps that the
-   * replay has not reached. The calls add those that 0.11 has stored, and those that nothing has.
+   * replay has not reached. The calls add those that a legacy worker has stored, and those that nothing has.
    */
   finder(): (name: string, cleanup: number) => { readonly key: string; readonly isDone: boolean } | undefined {
     const unreached = this.#log.loaded.filter(
