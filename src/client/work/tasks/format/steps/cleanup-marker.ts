@@ -8,7 +8,7 @@ export interface CleanupMarker {
   /** The position after which all steps are cleanup steps. Set once a worker has acted on the cancellation. */
   readonly startedAfter?: number | undefined;
   /**
-   * How many cleanup steps a worker of a legacy worker or earlier may have started, even without a record. They keep their own keys.
+   * How many cleanup steps a legacy worker may have started, even without a record. They keep their own keys.
    * Such a worker omits this number when it acts on the cancellation.
    */
   readonly ownKeys?: number | undefined;
