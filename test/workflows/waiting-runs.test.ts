@@ -102,6 +102,24 @@ for (const [name, interrupt] of Object.entries(INTERRUPTIONS)) {
   });
 }
 
+for (const hasCleanup of [false, true]) {
+  test(`the cancellation of a waiting run ${hasCleanup ? "keeps its cleanup" : "needs no free slot"}`, async () => {
+    let cleanups = 0;
+    const tools = fleet((input, task, { pause }) => {
+      if (input === "slow") return pause(9_000);
+      if (hasCleanup) task.onCancel("undo", () => cleanups++);
+      return collect(1, task);
+    });
+    const { run, start, world } = tools;
+    start();
+    const task = await waiting(tools);
+    await waiting(tools, "slow");
+    await run(task.cancel());
+    await world.advance(hasCleanup ? 10_000 : 100);
+    assert.deepEqual([(await run(task.status())).state, cleanups], ["cancelled", Number(hasCleanup)]);
+  });
+}
+
 test("a deadline suspends a waiting run, and then fails its task", async () => {
   const tools = fleet(collect, { deadlineMs: 100 });
   tools.start();

@@ -209,6 +209,9 @@ export class TaskRunner {
       if (settlement.action !== "split") onHandled();
       if (outcome.type === "suspend") this.#idleHandlers.onSuspended(outcome.suspension);
       await this.#settler.settle(settlement);
+      // A cancellation suspends a waiting run, and the task's next claim would need a free slot.
+      if (outcome.type === "suspend" && !task.isCleaningUp && this.#isCancelled(task))
+        await this.#settler.applyCancellation(id);
     } catch (error) {
       this.#forget(attempt);
       attempt?.onEvicted();
