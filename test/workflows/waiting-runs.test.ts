@@ -250,6 +250,24 @@ test("the end of a lone wait is stored at once if no call follows", async () => 
   );
 });
 
+test("the steps that follow a lone wait start in their order, and only when its end is stored", async () => {
+  const events = [];
+  const tools = fleet(async (_, task) => {
+    await task.receive("m");
+    await Promise.all(["a", "b"].map((name) => task.step(name, () => events.push(name), { recordStart: false })));
+  });
+  const { store } = tools.start();
+  const task = await waiting(tools);
+  onWrite(store, async (writes) => {
+    if (!puts(writes, /\/steps\/.*\/s\//)) return;
+    await new Promise((resolve) => store.clock.after(20, resolve));
+    events.push("write");
+  });
+  await tools.run(task.send("m", 1));
+  await tools.run(task.result());
+  assert.deepEqual(events.slice(0, 3), ["write", "a", "b"]);
+});
+
 test("after a crash at any write, the calls that follow a lone wait keep their history", async () => {
   for (let at = 0, isKilled = true; isKilled; at++) {
     const effects = [];

@@ -84,6 +84,8 @@ export class StepLog {
   readonly #pending: PendingChange[] = [];
   /** See `writeWithNext`. */
   #deferred: StepWrites | null = null;
+  /** The path of that change's step, until a write has stored it. */
+  #unstoredEnd: ByteString | null = null;
   /** Settles when the transaction of `writeWith` that has taken the deferred change has ended. No write may overtake it. */
   #carrying: Promise<void> | null = null;
   #lines: LogPages | null = null;
@@ -173,11 +175,17 @@ export class StepLog {
   /** Stores the end of a wait atomically with the next write. The caller must see to it that one follows. */
   writeWithNext(change: StepChange): void {
     this.#deferred = new Map([...(this.#deferred ?? []), ...this.#valuesOf(change)]);
+    this.#unstoredEnd = PATHS.step(change.step);
     this.#progressedIn = Math.max(this.#progressedIn, change.step.attempt ?? 0);
   }
 
   get hasDeferred(): boolean {
     return this.#deferred !== null;
+  }
+
+  /** Unlike `hasDeferred`, this stays true while the write that has taken the change is in flight. */
+  get hasUnstoredEnd(): boolean {
+    return this.#unstoredEnd !== null;
   }
 
   #valuesOf(change: StepChange | undefined): StepWrites {
@@ -357,6 +365,7 @@ export class StepLog {
   }
 
   #apply(values: StepWrites): void {
+    if (this.#unstoredEnd !== null && values.has(this.#unstoredEnd)) this.#unstoredEnd = null;
     for (const [path, value] of values) {
       if (value === null) this.data.delete(path);
       else if (!path.startsWith(OUTPUTS.allEntries)) this.data.set(path, value);

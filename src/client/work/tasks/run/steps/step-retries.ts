@@ -83,7 +83,7 @@ export async function runAttempts(
   if (started.dueAt !== undefined) activity.onBackoff();
   const recordsStart = given.recordStart === true && started.failures === undefined;
   // The end of a wait is stored before a step can have an effect.
-  const starting = recordsStart ? results.recordStart(started) : parts.log.hasDeferred ? parts.log.write() : null;
+  const starting = recordsStart ? results.recordStart(started) : parts.log.hasUnstoredEnd ? parts.log.write() : null;
   if (starting !== null) await starting;
   // The stored results, or those that came during that write, may show that this step has lost a race, and was compensated.
   let dueAt =
