@@ -142,6 +142,27 @@ test("children that wait for their key neither fail their parents nor start", as
   assert.deepEqual([await states(), ran.length], [["cancelled"], 1]);
 });
 
+for (const first of ["oldest", "newest"]) {
+  test(`no child of another parent starts in a slot that a child of the ${first} parent has freed`, async () => {
+    const { world, run, q, workers, cancel, states } = slowSetUp();
+    const ran = [];
+    const hold = (n, { signal }) => {
+      ran.push(n);
+      return new Promise((_, reject) => signal.addEventListener("abort", reject));
+    };
+    const child = workers.tasks.define("child", hold, { perKey: { concurrency: 1 } });
+    const parent = workers.tasks.define("parent", async (n, task) => {
+      await task.sleep("turn", 1_000 + 100 * n);
+      await Promise.all(["a", "b"].map((name) => task.call(name, child, n, { key: "k" })));
+    });
+    for (const type of [child, parent]) type.start();
+    for (let n = 0; n < 70; n++) await run(parent.submit(first === "oldest" ? n : 69 - n, { labels }));
+    await world.advance(10_000);
+    assert.equal(await cancel(() => q.tasks.cancelAll({ labels, state: UNFINISHED })), 70);
+    assert.deepEqual([await states(), ran], [["cancelled"], [0]]);
+  });
+}
+
 test("the children of one parent do not start in each other's slots", async () => {
   const { run, q, workers, cancel, states } = slowSetUp();
   const ran = [];

@@ -62,13 +62,25 @@ export async function dependantsFirst(
   return rounds.map((round) => round.filter((task) => given.has(task)));
 }
 
-/** Returns the given tasks and their ancestors. */
+/**
+ * Returns the given tasks and their ancestors. An ancestor counts as old as its oldest given descendant, whose siblings are
+ * the most likely to hold the slots that the others wait for.
+ */
 export async function parentsFirst(
   store: Store,
   tasks: readonly TaskReference[],
   ctx: OperationContext,
 ): Promise<Round[]> {
-  return roundsOf(await readGraph(store, tasks, PARENTS, ctx)).reverse();
+  const nodes = await readGraph(store, tasks, PARENTS, ctx);
+  const given = new Set(tasks);
+  const dated = new Set<Node>();
+  for (const node of nodes.filter(({ task }) => given.has(task)).sort((a, b) => a.createdAt - b.createdAt)) {
+    for (let each: Node | undefined = node; each !== undefined && !dated.has(each); each = each.links[0]) {
+      dated.add(each);
+      each.createdAt = node.createdAt;
+    }
+  }
+  return roundsOf(nodes).reverse();
 }
 
 /** Returns the given tasks that have an ancestor of their own type. */
