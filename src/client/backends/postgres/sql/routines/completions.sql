@@ -1,4 +1,4 @@
--- Records in the user's transaction that it completes a task or a step. work/tasks/run/log/completions.ts has the protocol.
+-- Records in the user's transaction that it completes a task or a step. work/workflows/run/completions.ts has the protocol.
 
 -- Runs in the user's transaction, after "guard". The commit must be durable before anyone can see the row.
 CREATE OR REPLACE FUNCTION @schema@.complete(hex_lock text, hex_keys text) RETURNS text

@@ -79,7 +79,7 @@ BEGIN
 END $$;
 
 -- Decodes a task's record, and returns the keys that an unfinished task may have, as work/queue/store/layout.ts and
--- work/tasks/format/task/keys.ts build them. "part" is the task's encoded ID, "lane" is the partition, 128 is the bit of a hidden
+-- work/tasks/state/keys.ts build them. "part" is the task's encoded ID, "lane" is the partition, 128 is the bit of a hidden
 -- partition, and 5 is the default priority.
 --
 --   c/     the claim of a running task
