@@ -42,7 +42,7 @@ test("a task's steps, waits and children are in one trace, once each, and a susp
   const [runs, charges, pauses] = ["process order", "step charge", "sleep pause"].map((name) => sdk.spans(name));
   assert.deepEqual(
     runs.map(({ status, attributes }) => [status.code, attributes["quorate.task.suspended"]]),
-    [true, true, true, true, true, undefined].map((isSuspended) => [SpanStatusCode.UNSET, isSuspended]),
+    [true, true, true, true, undefined].map((isSuspended) => [SpanStatusCode.UNSET, isSuspended]),
   );
   assert.deepEqual(active, charges);
   for (const [at, charge] of charges.entries()) assertChildren(runs[at], [charge], 1);

@@ -102,7 +102,11 @@ export const steps: readonly Mutant[] = [
       "A call stores its step after submitting the child, so a crash in between leaves a child without a call.",
     source: "docs/internals/steps.md, the call transaction",
     patches: [
-      { file: "src/client/work/tasks/run/steps/children.ts", text: "success: [put],", replacement: "success: []," },
+      {
+        file: "src/client/work/tasks/run/steps/children.ts",
+        text: "      success,\n",
+        replacement: "      success: [],\n",
+      },
       {
         file: "src/client/work/tasks/run/steps/children.ts",
         text: "  if (isWritten) return { step, ending: null };",
