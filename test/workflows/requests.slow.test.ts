@@ -175,7 +175,7 @@ test("an invalid call is refused, and leaves the request open", async () => {
     await step("inner", () => assert.rejects(reply(1), /request.reply cannot be called inside the step "inner"/));
     await refuse("too large");
     await assert.rejects(reply(1), /already answered/);
-    await sleep("replay", 100);
+    await sleep("replay", 1_000);
     return "done";
   });
   for (const args of [
@@ -238,7 +238,7 @@ test("the replay of a calling workflow sees the same refusal", async () => {
   const caller = q.tasks.define(`${name}-caller`, async (_, { step, sleep }) => {
     const error = await step("ask", ({ key }) => task.request("add", -1, { id: key })).catch((thrown) => thrown);
     seen.push(`${error.code} ${error.reason}`);
-    await sleep("replay", 100);
+    await sleep("replay", 1_000);
   });
   caller.start();
   await run((await run(caller.submit(null))).result());
