@@ -146,6 +146,16 @@ function updated(writes) {
   );
 }
 
+/** The end of a lone sleep or receive shares the next transaction. */
+function withSharedEnds(transactions) {
+  const endsWait = (writes = []) =>
+    writes.some((op) => /"kind":"(sleep|receive)".*"state":"done"/.test(op) && op.includes("//steps/"));
+  return transactions.flatMap((writes, at) => {
+    if (endsWait(writes)) return [];
+    return [endsWait(transactions[at - 1]) ? [...transactions[at - 1], ...writes] : writes];
+  });
+}
+
 function inOrdinaryPartition(write) {
   return write.replace("//m/8", "//m/0").replace(/(?<="l(?:ane)?":)\d+/, (partition) => partition - 0x80);
 }
@@ -156,7 +166,9 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
     checkout ??= checkOut(LATEST, ["src", "package.json"]);
     const released = await writesOf(checkout, scenario);
     assert.ok(released.length >= 10);
-    const expected = released.map(updated).filter((writes) => writes.length > 0);
+    const expected = withSharedEnds(released)
+      .map(updated)
+      .filter((writes) => writes.length > 0);
     assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), expected);
   });
 }

@@ -124,6 +124,18 @@ function override(limits: KeyLimitChanges): Call {
 
 export const BULK_CALLS: Record<string, Call> = {
   "TaskType.submitAll": (operator) => operator.submitAll(pick(operator.random, TYPES), 4, {}),
+  "TaskType.run": async (operator) => {
+    const id = `task-${operator.trial.families.length}`;
+    const submission = operator.prepare({ isShort: true, options: { ...operator.plainOptions(), id } });
+    const { input, ...options } = submission;
+    const running = operator.fleet.oldest.client.types.flow.run(input, { ...options, timeoutMs: 1_000 });
+    const isSubmitted = await running.then(
+      () => true,
+      (error) => error.taskId !== undefined || error.code === "TASK_FAILED" || except("QUEUE_FULL")(error),
+    );
+    if (isSubmitted) operator.accept(submission, { type: "flow", id });
+    return isSubmitted;
+  },
   "TaskType.joinTransaction": async (operator) => {
     const { q, types } = operator.client;
     const submission = operator.prepare({ isShort: true, options: operator.plainOptions() });

@@ -27,11 +27,9 @@ export interface RunSlot {
   /** Lends the slot to another task, during a wait or the check of a replay's path. Returns false if too many runs have done so. */
   lend(): boolean;
   endLoan(): void;
-  isLent(): boolean;
+  readonly isLent: boolean;
   /** Whether the run could take a slot now. */
   isAvailable(): boolean;
-  /** Takes a slot if one is available. */
-  reclaim(): void;
 }
 
 /** The limits that `steps.retryWithinLimits` applies to the further attempts of a step. */

@@ -2,6 +2,7 @@
 
 import type { QuorateError } from "../../../../errors.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { ScopeUser } from "../../../context/guesses/async-scope.ts";
 import { inHandlerTime } from "../../../context/handler-time.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
@@ -12,6 +13,7 @@ import { timingTarget } from "../../../telemetry/meter.ts";
 import { traceProcess } from "../../../telemetry/tracing.ts";
 import type { ShutdownEvent } from "../../handlers/attempts/life-cycle.ts";
 import { yieldIfHeld } from "../../handlers/event-loop-share.ts";
+import type { Run } from "../../handlers/outages/outage.ts";
 import type { AdaptivePrefetch } from "../../queue/delivery/adaptive-prefetch.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { MAX_PAYLOAD_BYTES } from "../../storage/chunks.ts";
@@ -62,7 +64,7 @@ export class TaskRunner {
   readonly #starts: StartLimiter;
   readonly #unavailable: UnavailableRuns;
   readonly #resumer: Resumer;
-  readonly #isHeldUp: () => boolean;
+  readonly #attemptParts: AttemptParts;
   readonly asyncScope: ScopeUser;
   readonly cache: RunCache<Attempt<unknown>>;
   readonly #startTimes: StartTimes;
@@ -80,7 +82,6 @@ export class TaskRunner {
     { pool, isStopping, settler, prefetch, resumer, starts, unavailable }: Collaborators,
   ) {
     this.#resumer = resumer;
-    this.#isHeldUp = () => isStopping() || unavailable.outage.isActive;
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
@@ -91,6 +92,13 @@ export class TaskRunner {
     this.#prefetch = prefetch;
     this.#starts = starts;
     this.#unavailable = unavailable;
+    this.#attemptParts = {
+      worker: parts,
+      dependencies: this.#dependencies,
+      isOutOfTime: this.#isOutOfTime,
+      isHeldUp: () => isStopping() || unavailable.outage.isActive,
+      cache: this.cache,
+    };
   }
 
   /** The running attempts, by task ID. */
@@ -186,11 +194,8 @@ export class TaskRunner {
       if (this.#parts.consumer.closing) return await task.handBack();
       // The task has only that run's steps, which cannot serve a replay.
       if (cached !== undefined && (!isCached(cached.runState) || task.isCleaningUp)) return await task.handBack();
-      const onRefusal = (refusal: Refusal): number => this.#unavailable.refuse(task, run, refusal).delayMs ?? 0;
-      cached?.continueUnder(task, onRefusal);
-      attempt = cached ?? new Attempt(this.#partsFor(handler), task, checkpoint, onRefusal);
+      attempt = this.#attemptFor(task, run, handler, checkpoint, cached);
       cached = undefined;
-      this.#register(task, attempt);
       outage.onHandlerStart(run);
       const onEnded = this.#measure(task);
       let outcome: Outcome;
@@ -257,19 +262,24 @@ export class TaskRunner {
     }
   }
 
-  #partsFor(handler: Handler): AttemptParts {
-    const [dependencies, isOutOfTime] = [this.#dependencies, this.#isOutOfTime];
-    return { worker: this.#parts, handler, dependencies, isOutOfTime, isHeldUp: this.#isHeldUp, cache: this.cache };
-  }
-
-  #register(task: ClaimedTask, attempt: Attempt<unknown>): void {
-    const { id } = attempt;
+  #attemptFor(
+    task: ClaimedTask,
+    run: Run,
+    handler: Handler,
+    checkpoint: ByteString | null,
+    cached?: Attempt<unknown>,
+  ): Attempt<unknown> {
+    const { id } = task.delivery.value;
+    const onRefusal = (refusal: Refusal): number => this.#unavailable.refuse(task, run, refusal).delayMs ?? 0;
+    cached?.continueUnder(task, onRefusal);
+    const attempt = cached ?? new Attempt<unknown>(this.#attemptParts, task, handler, checkpoint, onRefusal);
     if (task.slot !== undefined) task.slot.user = attempt;
     this.asyncScope.retain();
     this.#running.set(id, attempt);
     this.#idleHandlers.watch();
     // It may have arrived after the steps were loaded.
     if (this.#resumer.hasNotices(id)) attempt.notify();
+    return attempt;
   }
 
   #forget(attempt: Attempt<unknown> | null): void {

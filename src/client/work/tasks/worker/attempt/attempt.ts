@@ -67,12 +67,13 @@ export interface OutcomeSink {
 /** What an attempt needs of its worker. */
 export interface AttemptParts extends Pick<StepHost, "isOutOfTime"> {
   readonly worker: TaskWorkerParts;
-  readonly handler: Handler;
   readonly dependencies: (task: ClaimedTask) => Promise<readonly TaskOutcome[]>;
   readonly cache?: RunCache<Attempt<unknown>>;
   /** Whether the worker is draining, paused or in an outage, and so keeps no waiting run. */
   readonly isHeldUp?: () => boolean;
 }
+
+const USE: RunEvent = { type: "use" };
 
 type Waiter = Pick<PromiseWithResolvers<unknown>, "resolve" | "reject">;
 
@@ -87,6 +88,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   batchSink: OutcomeSink | null = null;
   parsedInput: ParsedInput | null = null;
   readonly #parts: AttemptParts;
+  readonly #handler: Handler;
   readonly #input: unknown;
   readonly #saved: SavedState<State>;
   readonly #holds = new HoldScope<StepPromise<unknown>>();
@@ -112,9 +114,17 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   #capturedResult: ByteString | null = null;
 
   /** @param checkpoint the last one as it was encoded, or null if there is none */
-  constructor(parts: AttemptParts, task: ClaimedTask, checkpoint: ByteString | null, onRefusal: StepHost["onRefusal"]) {
-    const [{ worker }, { delivery }] = [parts, task];
+  constructor(
+    parts: AttemptParts,
+    task: ClaimedTask,
+    handler: Handler,
+    checkpoint: ByteString | null,
+    onRefusal: StepHost["onRefusal"],
+  ) {
+    const { worker } = parts;
+    const { delivery } = task;
     this.#parts = parts;
+    this.#handler = handler;
     this.onRefusal = onRefusal;
     this.#saved = new SavedState(worker.typeContext, task, this, checkpoint);
     this.#task = task;
@@ -170,7 +180,9 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     const next = advance(this.#runState, event);
     if (next === null) return undefined;
     this.#runState = next.state;
-    const [first] = next.commands.map((command) => this.#perform(command));
+    const { commands } = next;
+    const first = commands[0] && this.#perform(commands[0]);
+    for (let at = 1; at < commands.length; at++) void this.#perform(commands[at] as Command);
     return first as Promise<void> | undefined;
   }
 
@@ -193,7 +205,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   }
 
   onUse(): void {
-    void this.report({ type: "use" });
+    void this.report(USE);
   }
 
   onEvicted(): void {
@@ -245,40 +257,39 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   }
 
   #onReturn(result: unknown): void {
-    const [isContinuation, hasSteps] = [result instanceof Continuation, this.#steps !== null];
-    void this.report({ type: "return", result, isContinuation, hasSteps });
+    const isContinuation = result instanceof Continuation;
+    void this.report({ type: "return", result, isContinuation, hasSteps: this.#steps !== null });
   }
 
   // The commands.
 
+  /** Keep closures out of this method, or each command allocates a context for them. */
   #perform(command: Command): Promise<void> | void {
-    const [self, steps, waiter] = [this as Attempt<unknown>, this.#steps, this.#waiter];
-    const [{ cache }, { slot }] = [this.#parts, this.#task];
+    const self = this as Attempt<unknown>;
+    const steps = this.#steps;
+    const waiter = this.#waiter;
+    const { cache } = this.#parts;
+    const { slot } = this.#task;
     switch (command.type) {
       case "callHandler":
         return this.#callHandler();
       case "replayHandler":
-        return void this.methods.cleanups.run(() => this.#call()).then(waiter?.resolve, waiter?.reject);
+        return this.#replayHandler();
       case "continueHandler":
         this.heartbeat();
         return steps?.continueUnder(this.#task.stepParts(), this.#hasNotice);
       case "resolve":
         return waiter?.resolve(command.result);
       case "finishSteps":
-        return void steps?.onReturn().then(() => waiter?.resolve(command.result), waiter?.reject);
+        return this.#finishSteps(command.result);
       case "rethrow":
         return waiter?.reject(steps === null ? command.thrown : steps.results.copies.onThrow(command.thrown));
       case "reject":
         return waiter?.reject(command.thrown);
       case "awaitSteps":
-        return new Promise((resolve) => {
-          this.#waiter = { resolve, reject: resolve };
-          void steps?.onThrow(command.thrown).then(resolve);
-        }).then(() => this.report({ type: "close", failure: null }));
-      case "endReplay": {
-        const reason = this.#abortSignal(taskCancelled(this.id));
-        return steps?.pending.rejectAll(() => reason);
-      }
+        return this.#awaitSteps(command.thrown);
+      case "endReplay":
+        return this.#endReplay();
       case "handOver":
         return this.handOver();
       case "lendSlot":
@@ -287,7 +298,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
       case "endWait":
         cache?.deleteWaiting(self);
         if (!command.needsSlot) return;
-        slot?.reclaim();
+        if (slot?.isAvailable() === true) void slot.acquire();
         slot?.endLoan();
         this.pauseTimers(false);
         return steps?.scheduler.wake();
@@ -309,9 +320,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
       case "flushSteps":
         return steps?.parts.log.flush();
       case "cache":
-        if (cache?.add(self, command.suspension) !== true) return this.onUse();
-        steps?.scheduler.stop();
-        return this.#holds.onGrant(() => this.#parts.worker.typeContext.store.clock.soon(() => this.onUse()));
+        return cache?.add(self, command.suspension) === true ? this.#pauseInCache() : this.onUse();
       case "uncache":
         if (command.isEvicted) steps?.lateWork.onAbort();
         return cache?.delete(self);
@@ -331,6 +340,32 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     }
   }
 
+  #replayHandler(): void {
+    void this.methods.cleanups.run(() => this.#call()).then(this.#waiter?.resolve, this.#waiter?.reject);
+  }
+
+  #endReplay(): void {
+    const reason = this.#abortSignal(taskCancelled(this.id));
+    this.#steps?.pending.rejectAll(() => reason);
+  }
+
+  #finishSteps(result: unknown): void {
+    const waiter = this.#waiter;
+    void this.#steps?.onReturn().then(() => waiter?.resolve(result), waiter?.reject);
+  }
+
+  #awaitSteps(thrown: unknown): Promise<void> {
+    return new Promise((resolve) => {
+      this.#waiter = { resolve, reject: resolve };
+      void this.#steps?.onThrow(thrown).then(resolve);
+    }).then(() => this.report({ type: "close", failure: null }));
+  }
+
+  #pauseInCache(): void {
+    this.#steps?.scheduler.stop();
+    this.#holds.onGrant(() => this.#parts.worker.typeContext.store.clock.soon(() => this.onUse()));
+  }
+
   #call(): unknown {
     const { typeContext, schema } = this.#parts.worker;
     this.#saved.decode();
@@ -347,7 +382,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   }
 
   #callWith(input: unknown): unknown {
-    const handler = this.#parts.handler as (input: unknown, context: TaskContext<State>) => unknown;
+    const handler = this.#handler as (input: unknown, context: TaskContext<State>) => unknown;
     const { callerScope } = this.#task;
     // In a batch, `handler` only joins the shared call, which has its own scope and items.
     if (callerScope === undefined) return handler(input, this);

@@ -56,7 +56,7 @@ export class ReplayedTask extends ClaimedTask {
     const outcomes = JSON.parse(this.#history.dependencies) as readonly StoredOutcome[];
     const dependencies: AttemptParts["dependencies"] = () =>
       Promise.all(outcomes.map((each) => decodeOutcome(worker.typeContext, each)));
-    return new Attempt({ worker, handler, dependencies, isOutOfTime: () => false }, this, checkpoint, () => 0);
+    return new Attempt({ worker, dependencies, isOutOfTime: () => false }, this, handler, checkpoint, () => 0);
   }
 }
 

@@ -28,6 +28,7 @@ export interface SlotUser {
 
 export interface WorkerSlot extends RunSlot {
   readonly task: { readonly storedBytes: number };
+  isLent: boolean;
   /** Null until the handler starts. */
   user: SlotUser | null;
   /** Called when the run has ended. */
@@ -82,11 +83,8 @@ export class RunSlots {
       },
       lend: () => this.#lend(slot),
       endLoan: () => this.#unpark(slot),
-      isLent: () => this.#parked.has(slot),
+      isLent: false,
       isAvailable: () => this.#isAvailable(slot),
-      reclaim: () => {
-        if (this.#isAvailable(slot)) this.#holders.set(slot, null);
-      },
       leave: () => {
         slot.user = null;
         this.#waiters.get(slot)?.resolve();
@@ -170,8 +168,9 @@ export class RunSlots {
   }
 
   #park(slot: WorkerSlot, bytes: number): void {
+    this.#parkedBytes += bytes - (this.#parked.get(slot) ?? 0);
     this.#parked.set(slot, bytes);
-    this.#parkedBytes += bytes;
+    slot.isLent = true;
     this.#parts.onParkedChange();
   }
 
@@ -183,6 +182,7 @@ export class RunSlots {
 
   #unpark(slot: WorkerSlot): void {
     this.#parkedBytes -= this.#parked.get(slot) ?? 0;
+    slot.isLent = false;
     if (this.#parked.delete(slot)) this.#parts.onParkedChange();
   }
 

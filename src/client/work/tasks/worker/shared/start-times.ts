@@ -12,7 +12,7 @@ const LATEST_MS = 200;
 
 interface Started {
   readonly delivery: { readonly claim: Pick<Claim, "beforeBatch"> };
-  readonly slot: { isLent(): boolean } | undefined;
+  readonly slot: { readonly isLent: boolean } | undefined;
   storeStartTime(): void;
 }
 
@@ -67,7 +67,7 @@ export class StartTimes {
       isAnyDue = true;
       this.#startedAt.delete(task);
       // A run in a wait is about to be suspended, unless it is a loop of short waits.
-      if (task.slot?.isLent() === true && !this.#postponed.has(task)) {
+      if (task.slot?.isLent === true && !this.#postponed.has(task)) {
         this.#postponed.add(task);
         this.#startedAt.set(task, now + LATEST_MS - EARLIEST_MS);
       } else task.storeStartTime();
