@@ -1,7 +1,5 @@
 /** The instances of one service, each a production `participantHandler`, behind a faulty proxy with sticky routing. */
-
 import type { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import * as current from "../../../src/core.ts";
 import type { Dice, Library } from "./plan.ts";
 import type { Resource } from "./resources.ts";
 
@@ -132,8 +130,6 @@ export class Service {
     const { participant, disconnect } = this.resource.connect(client, handlers);
     const handler = handlers.participantHandler(participant, {
       secret: SECRET,
-      // Earlier releases need the option.
-      ...(handlers !== current && "serviceOperations" in handlers && { atomicCalls: true }),
       work: async (handle, { path, body }) => {
         if (path === "refuse") throw new Error("refused by the service");
         if (dice.fault("failedCall", 2)) {

@@ -83,7 +83,9 @@ test("the same search finds a call of 0.9 that commits beside its fallback", {
   skip: missingHistory(V0_9[0]),
 }, async () => {
   const old = await importEntryPoint<Library>(checkOut(V0_9[0], ["src", "package.json"]), "./core");
-  const setup = { coordinator: old, handlers: old, tolerated: [OVERLAP] };
+  const participantHandler = (participant, options) =>
+    old.participantHandler(participant, { ...options, atomicCalls: true });
+  const setup = { coordinator: old, handlers: { ...old, participantHandler }, tolerated: [OVERLAP] };
   await assert.rejects(search(setup, 1, GATE_SEEDS), new RegExp(NOT_UNDONE));
 });
 
