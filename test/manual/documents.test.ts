@@ -71,8 +71,9 @@ test("the README's throughput ratios are those of the performance page", () => {
       .slice(2)
       .map(([, store, peer, ratio]) => [store, peer, Number(ratio)]),
     [
+      ["PostgreSQL", "DBOS", figure("Five-step workflows", 1)],
+      ["PostgreSQL", "DBOS", figure("Five-step workflows", 2)],
       ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, 64 callers", 2)],
-      ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, one caller", 2)],
       ["PostgreSQL", "graphile-worker", backlog(3)],
       ["PostgreSQL", "graphile-worker with batching", backlog(4)],
       ["Three members", "etcd", figure("Puts of 256 B", 3)],
