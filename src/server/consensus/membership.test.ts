@@ -85,7 +85,7 @@ describe("quorums", () => {
     );
   });
 
-  // See docs/internals/scenarios.md and openraft#1802. The result must agree with `hasQuorum`.
+  // See scenarios/failures.md and openraft#1802. The result must agree with `hasQuorum`.
   it("scenario 8: quorumValue returns the highest index that a quorum holds", () => {
     fc.assert(
       fc.property(anyMembership, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, matchIndexes) => {
@@ -112,7 +112,7 @@ describe("quorums", () => {
     assert.equal(tally({ 2: false, 3: false }), "lost");
   });
 
-  // See docs/internals/scenarios.md, etcd-io/raft#372, and the Raft thesis, §4.1 and §4.3.
+  // See scenarios/failures.md, etcd-io/raft#372, and the Raft thesis, §4.1 and §4.3.
   it("scenario 23: the quorums of consecutive memberships intersect", () => {
     fc.assert(
       fc.property(nonJoint, change, (from, request) => {

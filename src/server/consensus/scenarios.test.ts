@@ -18,7 +18,7 @@ const names = readdirSync(folder)
   .filter((name) => name.endsWith(".scenario"))
   .sort();
 const updateGolden = process.env.QUORATE_GOLDEN === "write";
-const read = (name: string, base: URL = folder): string => readFileSync(new URL(name, base), "utf8");
+const read = (name: string): string => readFileSync(new URL(name, folder), "utf8");
 
 describe("scenarios", () => {
   for (const name of names) {
@@ -48,8 +48,7 @@ describe("scenario documentation", () => {
   });
 
   it("the table of known failures lists each script under its scenario numbers", () => {
-    const rows =
-      read("scenarios.md", new URL("../../../docs/internals/", import.meta.url)).match(/^\| \d+ \|.*$/gm) ?? [];
+    const rows = read("failures.md").match(/^\| \d+ \|.*$/gm) ?? [];
     const inTable = rows.flatMap((row) => {
       const number = Number(row.split("|")[1]);
       return [...row.matchAll(/`(\d\d-[\w-]+)`/g)].map(([, name]) => `${number}: ${name}`);

@@ -1,4 +1,4 @@
-/** The interface between the fuzzer and a parser. See docs/internals/fuzzing.md. */
+/** The interface between the fuzzer and a parser. See README.md. */
 import { QuorateError } from "../../../src/errors.ts";
 
 export interface Parser {

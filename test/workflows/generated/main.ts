@@ -1,4 +1,4 @@
-/** The command that checks generated programs. `docs/internals/generated-programs.md` describes it. */
+/** The command that checks generated programs. `test/workflows/generated/README.md` describes it. */
 import { parseArgs } from "node:util";
 import { withCleanups } from "./cancellations.ts";
 import { compare, shrunkDifference } from "./compare.ts";

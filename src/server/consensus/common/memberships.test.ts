@@ -43,7 +43,7 @@ describe("MembershipLog", () => {
     );
   });
 
-  // Scenario 23 in docs/internals/scenarios.md (cowsql/raft#150).
+  // Scenario 23 in scenarios/failures.md (cowsql/raft#150).
   it("scenario 23: a member may campaign until its removal is committed", () => {
     const log = new MembershipLog(b, 1);
     log.append(5, c);

@@ -3,7 +3,7 @@
  *
  * A leader accepts one change at a time, and none before it has committed an entry of its own epoch. Otherwise two
  * leaders could each change a different member and end up with disjoint majorities (the bug in Raft's single-server
- * changes: scenario 18 in docs/internals/scenarios.md). When a change takes effect depends on the protocol: see
+ * changes: scenario 18 in scenarios/failures.md). When a change takes effect depends on the protocol: see
  * joint-consensus.ts and ../paxos/reconfiguration.ts.
  */
 

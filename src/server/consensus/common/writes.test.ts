@@ -42,7 +42,7 @@ describe("Writes", () => {
     assert.equal(writes.oldestIssuedAt, 20);
   });
 
-  // Scenario 33 in docs/internals/scenarios.md (etcd-io/raft testdata/async_storage_writes_append_aba_race.txt).
+  // Scenario 33 in scenarios/failures.md (etcd-io/raft testdata/async_storage_writes_append_aba_race.txt).
   it("scenario 33: an index that is overwritten twice is durable only when its third write completes", () => {
     const { log, writes, issue } = setup();
     const replace = (epoch: number): void => {

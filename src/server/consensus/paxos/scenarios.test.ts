@@ -1,6 +1,6 @@
 /**
  * Regression tests for bugs found in other systems, and edge cases of this implementation (docs/internals/paxos.md).
- * Scenario numbers in titles refer to docs/internals/scenarios.md.
+ * Scenario numbers in titles refer to scenarios/failures.md.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";

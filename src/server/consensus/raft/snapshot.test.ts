@@ -136,7 +136,7 @@ describe("receiving a snapshot", () => {
     assert.equal(harness.engine.status.lastIndex, 4);
   });
 
-  // Scenario 39 in docs/internals/scenarios.md [etcd#10219].
+  // Scenario 39 in scenarios/failures.md [etcd#10219].
   it("scenario 39: persists the new log start and the epoch atomically, in one write", () => {
     const harness = new RaftHarness();
     const { write } = receiveSnapshot(harness, meta(5, 20));
@@ -144,7 +144,7 @@ describe("receiving a snapshot", () => {
     assert.equal(harness.engine.status.epoch, 5);
   });
 
-  // Scenario 40 in docs/internals/scenarios.md [etcd#18055, #20657, #7470].
+  // Scenario 40 in scenarios/failures.md [etcd#18055, #20657, #7470].
   it("scenario 40: installs the newer of two snapshots received in one event-loop iteration, in either order", () => {
     for (const order of [
       [20, 30],

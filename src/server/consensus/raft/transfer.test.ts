@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { describe, it } from "node:test";
 import { type HarnessEffects, ofType, RaftHarness } from "../testing/raft-harness.ts";
 
-// Scenario 17 in docs/internals/scenarios.md [etcd-io/raft TestLeaderTransfer*].
+// Scenario 17 in scenarios/failures.md [etcd-io/raft TestLeaderTransfer*].
 
 const transfer = (harness: RaftHarness, to: bigint): HarnessEffects => harness.step({ type: "transfer", id: 9, to });
 

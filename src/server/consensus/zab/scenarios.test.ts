@@ -1,6 +1,6 @@
 /**
  * Failure scenarios for Zab, some of them known from other implementations. Titles cite the source where there is one
- * (see docs/internals/scenarios.md). The tests that run a whole cluster also check the safety properties.
+ * (see scenarios/failures.md). The tests that run a whole cluster also check the safety properties.
  */
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";

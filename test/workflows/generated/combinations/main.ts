@@ -1,4 +1,4 @@
-/** The command that checks combinations. `docs/internals/combinations.md` describes it. */
+/** The command that checks combinations. `test/workflows/generated/README.md` describes it. */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { loadMemoryLibrary } from "../library.ts";

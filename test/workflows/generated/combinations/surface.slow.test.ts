@@ -13,7 +13,7 @@ test("each method of tasks is drawn in combinations, or omitted with a reason", 
   assert.deepEqual(
     missing,
     [],
-    `add ${missing.join(", ")} to a table of dimensions, as docs/internals/combinations.md describes`,
+    `add ${missing.join(", ")} to a table of dimensions, as test/workflows/generated/README.md describes`,
   );
   assert.deepEqual(listed.sort(), [...surface].filter((name) => listed.includes(name)).sort());
 });

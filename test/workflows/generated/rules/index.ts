@@ -1,4 +1,4 @@
-/** The rules that every generated program must keep. `docs/internals/generated-programs.md` lists their exemptions. */
+/** The rules that every generated program must keep. `test/workflows/generated/README.md` lists their exemptions. */
 import type { History } from "../history.ts";
 import { attempts, cleanups, outcome } from "./endings.ts";
 import { type Finding, type Findings, tolerated } from "./finding.ts";

@@ -34,7 +34,7 @@ export interface Comment {
 
 export interface Scenario {
   readonly title: string;
-  /** The numbers of the known failures that this file covers, as listed in docs/internals/scenarios.md. */
+  /** The numbers of the known failures that this file covers, as listed in scenarios/failures.md. */
   readonly numbers: readonly number[];
   /** Where the failure was first reported. */
   readonly source: string;
