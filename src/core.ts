@@ -22,6 +22,19 @@ export type {
   TaskWork,
   WorkerProcessOptions,
 } from "./client/api/worker-module.ts";
+export type {
+  IsStoredUnchanged,
+  Stored,
+  StoredBrandKey,
+  StoredClasses,
+  StoredContents,
+  StoredFields,
+  StoredJson,
+  StoredLeaf,
+  StoredOmitted,
+  StoredParts,
+  StoredPartsIf,
+} from "./client/codec/stored.ts";
 export type { Channel, ChannelCall, Dialler, OutboundStream, StreamEvents } from "./client/connection/channel.ts";
 export { CallFailure } from "./client/connection/channel.ts";
 export type {

@@ -18,6 +18,7 @@ import {
   type Spec,
 } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { Stored } from "../../codec/stored.ts";
 import { RETRY, type RetryOptions } from "../../connection/retry-policy.ts";
 
 /** The context passed to saga steps and compensations. */
@@ -45,7 +46,7 @@ export interface StepContext<Outputs> {
 /** The context passed to a compensation. */
 export interface CompensationContext<Outputs, Out> extends StepContext<Outputs> {
   /** The step's output. Null if it returned nothing, or if it is unknown whether it took effect. */
-  readonly output: Out | null;
+  readonly output: Stored<Out> | null;
 }
 
 /** The retry limit and backoff of a step. */
@@ -155,14 +156,14 @@ export class SagaPlan<Input, Outputs> {
   step<Name extends string, Out>(
     name: Name,
     options: StepOptions<Input, Outputs, Out>,
-  ): SagaPlan<Input, Outputs & { readonly [K in Name]: Out }> {
+  ): SagaPlan<Input, Outputs & { readonly [K in Name]: Stored<Out> }> {
     return this.#withStage([this.#buildStep(name, options)]);
   }
 
   /** Adds steps that run concurrently after all earlier steps. They cannot read each other's outputs. */
   parallel<Group extends Readonly<Record<string, unknown>>>(
     group: { readonly [K in keyof Group]: StepOptions<Input, Outputs, Group[K]> },
-  ): SagaPlan<Input, Outputs & Group> {
+  ): SagaPlan<Input, Outputs & { [K in keyof Group]: Stored<Group[K]> }> {
     is.recordOf(is.anything)(group, "saga.parallel", "group");
     const steps = Object.keys(group).map((name) =>
       this.#buildStep(name, group[name] as StepOptions<Input, Outputs, unknown>),

@@ -26,6 +26,7 @@ import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { type StoredResult, withResult } from "../../codec/partial-result.ts";
+import type { Stored } from "../../codec/stored.ts";
 import { refused } from "../saga/errors.ts";
 import { sha256 } from "../sha256.ts";
 
@@ -38,7 +39,7 @@ import { sha256 } from "../sha256.ts";
  */
 export type BarrierResult<T> =
   | { readonly did: "done"; readonly result: T }
-  | { readonly did: "duplicate"; readonly result: T }
+  | { readonly did: "duplicate"; readonly result: Stored<T> }
   | { readonly did: "empty" };
 
 /**

@@ -16,6 +16,7 @@
 
 import { implementation, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { Stored } from "../../codec/stored.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import type { SessionSource } from "../../session/session.ts";
 import { withOutputOf } from "../saga/outputs.ts";
@@ -85,7 +86,7 @@ export class TccPlan<Input, Outputs> {
   service<Name extends string, Out>(
     name: Name,
     service: TccService<Input, Out>,
-  ): TccPlan<Input, Outputs & { readonly [K in Name]: Out }> {
+  ): TccPlan<Input, Outputs & { readonly [K in Name]: Stored<Out> }> {
     stepName(name, "tcc.service", "name");
     service = implementation(SERVICE)(service, "tcc.service", name);
     if (this.#services.has(name))

@@ -4,6 +4,7 @@ import { checkOptions } from "../../../shared/arguments/check.ts";
 import { resultNotStored } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
+import type { Stored } from "../../codec/stored.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { hasCode, OperationContext, tryOnceIfZeroTimeout } from "../../context/operation-context.ts";
 import { listAndWatch } from "../../kv/list-and-watch.ts";
@@ -71,11 +72,11 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
    * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`, `RESULT_NOT_STORED`; `INVALID_VALUE` if this
    * client lacks the result's codec
    */
-  async result(options?: CallOptions): Promise<Out> {
+  async result(options?: CallOptions): Promise<Stored<Out>> {
     return await this.#result(checkOptions("task.result", options, is.CALL), "waitForOutcome");
   }
 
-  async #result(options: CallOptions, wait: "waitFor" | "waitForOutcome"): Promise<Out> {
+  async #result(options: CallOptions, wait: "waitFor" | "waitForOutcome"): Promise<Stored<Out>> {
     const { store, keys, codec, state } = this.#typeContext;
     using ctx = new OperationContext(store.clock, tryOnceIfZeroTimeout(options));
     if (options.timeoutMs === 0 && (await this.#read(ctx.callOptions())).record.state === "open") ctx.beforeBlocking();
@@ -91,7 +92,7 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
     const stored = await readResult(store, keys, this.id, record, ctx.callOptions());
     const description = `the result of task ${this.id}`;
     if ("problem" in stored) throw resultNotStored(description, stored);
-    return (await codec.read(stored.result, description)) as Out;
+    return (await codec.read(stored.result, description)) as Stored<Out>;
   }
 
   /**
@@ -124,11 +125,11 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
    * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if several steps match; `RESULT_NOT_STORED` if the task is
    * done or cancelled and the result exceeded 4 KiB; `INVALID_VALUE` if this client lacks the result's codec
    */
-  async step<T = unknown>(step: StepSelector, options?: CallOptions): Promise<TaskStep<T> | undefined> {
+  async step<T = unknown>(step: StepSelector, options?: CallOptions): Promise<TaskStep<Stored<T>> | undefined> {
     stepSelector(step, "task.step", "step");
     using ctx = new OperationContext(this.#typeContext.store.clock, checkOptions("task.step", options, is.CALL));
     const found = await this.#orFromInbox(ctx, () => lookUpStep(this.#typeContext, this.id, step, ctx));
-    return found as TaskStep<T> | undefined;
+    return found as TaskStep<Stored<T>> | undefined;
   }
 
   /**

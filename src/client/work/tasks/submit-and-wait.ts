@@ -1,6 +1,8 @@
 /** Implements `TaskType.run`: a submission and the wait for its result, under one timeout. */
+
 import { hasCode, QuorateError } from "../../../errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import type { Stored } from "../../codec/stored.ts";
 import type { TaskHandle } from "./handle.ts";
 import { SUBMIT, type SubmitOptions } from "./store/options/options.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
@@ -9,7 +11,7 @@ export async function submitAndWait<Out>(
   { store: { clock }, type }: TaskTypeContext,
   submit: (options: SubmitOptions) => Promise<Pick<TaskHandle<Out>, "id" | "result">>,
   given: SubmitOptions,
-): Promise<Out> {
+): Promise<Stored<Out>> {
   const options = checkOptions("tasks.run", given, SUBMIT);
   const startedAt = clock.now();
   const task = await submit(options);

@@ -2,6 +2,7 @@
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { Stored } from "../../codec/stored.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { describeNamed, identifier, namePrefix } from "../../kv/names.ts";
 import { rangeRequest } from "../../kv/requests.ts";
@@ -164,7 +165,7 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
    * @throws QuorateError the errors of `submit` and `TaskHandle.result`. A `TIMEOUT` or `ABORTED` has a `taskId` if the
    * task was submitted.
    */
-  run(input: In, options: SubmitOptions = {}): Promise<Out> {
+  run(input: In, options: SubmitOptions = {}): Promise<Stored<Out>> {
     const submit = (checked: SubmitOptions) =>
       this.#submitter.submit(input, checked, { success: [], isAwaited: true }, "tasks.run");
     return submitAndWait(this.#typeContext, submit, options);

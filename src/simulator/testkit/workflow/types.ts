@@ -1,4 +1,5 @@
 import type { Quorate } from "../../../client/api/quorate.ts";
+import type { Stored } from "../../../client/codec/stored.ts";
 import type { TaskMessages } from "../../../client/work/tasks/format/task/message-types.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
 
@@ -37,7 +38,7 @@ export interface WorkflowCheckOptions<In, Out, Messages extends TaskMessages = T
 
 /** How a workflow has ended. */
 export type WorkflowOutcome<Out> =
-  | { readonly state: "done"; readonly result: Out }
+  | { readonly state: "done"; readonly result: Stored<Out> }
   | { readonly state: "failed"; readonly reason: string }
   | { readonly state: "cancelled" };
 

@@ -1,5 +1,6 @@
 /** The contexts of a task handler and of a step. */
 
+import type { Stored } from "../../../codec/stored.ts";
 import type { Encoded } from "../../../kv/codec.ts";
 import type { HandlerRetry } from "../../handlers/handler-retry.ts";
 import type {
@@ -132,7 +133,7 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
     name: string,
     run: (step: RunningStep) => T | PromiseLike<T>,
     options?: TaskStepOptions,
-  ): Promise<T>;
+  ): Promise<Stored<T>>;
   /**
    * Waits for a number of ms or until a date, without occupying the worker. A negative duration or a date in the past is
    * over at once. The end is stored when the sleep starts, so another value in a replay does not move it.

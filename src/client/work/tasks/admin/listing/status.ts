@@ -1,6 +1,7 @@
 /** Reads the status of one task. */
 
 import type { KeyValue } from "../../../../../shared/wire/kv.ts";
+import type { Stored } from "../../../../codec/stored.ts";
 import type { ReadOptions } from "../../../../connection/store.ts";
 import type { OperationContext } from "../../../../context/operation-context.ts";
 import { readKeys } from "../../../../kv/multi-read.ts";
@@ -42,7 +43,7 @@ export type TaskStatus<Out> = (
     }
   | { readonly state: "running"; readonly attempts: number; readonly progress: unknown; readonly reason?: string }
   /** If the result could not be stored, reading `result` throws `RESULT_NOT_STORED`, and `resultError` says why. */
-  | { readonly state: "done"; readonly attempts: number; readonly result: Out; readonly resultError?: string }
+  | { readonly state: "done"; readonly attempts: number; readonly result: Stored<Out>; readonly resultError?: string }
   | { readonly state: "failed"; readonly attempts: number; readonly reason: string }
   | { readonly state: "cancelled" }
 ) & {
