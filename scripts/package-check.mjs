@@ -305,6 +305,23 @@ for (const [version, compiler, module] of [
   });
 }
 
+for (const [version, compiler] of [
+  [5, "node_modules/typescript/bin/tsc"],
+  [7, tsc],
+]) {
+  test(`TypeScript ${version}: results have their stored types, and an application can declare its classes`, () => {
+    const directory = `stored-${version}`;
+    const tests = ["stored-values.ts", "stored-results.ts", "type-of.ts"];
+    for (const name of tests) cpSync(join(root, "test/manual/types", name), app.path(`${directory}/${name}`));
+    for (const name of ["stored-classes.ts", "stored-union.ts"])
+      cpSync(app.path(name), app.path(`${directory}/${name}`));
+    app.write(`${directory}/package.json`, '{ "type": "module" }');
+    const options =
+      "--noEmit --declaration --allowImportingTsExtensions --skipLibCheck --strict --module nodenext --target es2022 --types node";
+    app.run(node, [compiler, ...options.split(" "), ...globSync(`${directory}/*.ts`, { cwd: app.directory })]);
+  });
+}
+
 test("the library and the Nest module work in jest without configuration", () => {
   app.run(node, [
     "node_modules/jest/bin/jest.js",

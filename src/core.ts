@@ -31,6 +31,7 @@ export type {
   StoredFields,
   StoredJson,
   StoredLeaf,
+  StoredMember,
   StoredOmitted,
   StoredParts,
   StoredPartsIf,

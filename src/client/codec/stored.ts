@@ -23,12 +23,15 @@ export interface StoredClasses {}
  * the `StoredClasses`. An instance of another class becomes its `toJSON()`, or else its fields without methods.
  * The compiler cannot tell a getter from a field, or a declared class from another with the same members.
  */
+// A union is tested as a whole, so that it keeps its name. Returning `T` also lets an expected type reach a step's function.
+export type Stored<T> = IsStoredUnchanged<T> extends true ? T : StoredMember<T>;
+
+/** Part of `Stored`: each member of a union that changes. */
 // `infer` hides `T` from the compiler's variance check, so that a `TaskHandle<number>` is still a `TaskHandle<unknown>`.
-// The branches that are `T` let an expected type reach a step's function, and keep its literals.
-export type Stored<T> = T extends StoredLeaf
+export type StoredMember<T> = T extends StoredLeaf
   ? T
   : T extends infer Value
-    ? IsStoredUnchanged<StoredParts<Value>> extends true
+    ? IsStoredUnchanged<Value> extends true
       ? Value
       : Value extends { toJSON(key: never): infer Json }
         ? Value extends Date
@@ -39,12 +42,13 @@ export type Stored<T> = T extends StoredLeaf
         : StoredContents<Value>
     : T;
 
-/** Part of `Stored`: the types that keep their type, whatever their members are. */
+/** Part of `Stored`: the types that keep their type, whatever their members are. `symbol` is here for `PropertyKey`. */
 export type StoredLeaf =
   | string
   | number
   | boolean
   | bigint
+  | symbol
   | null
   | undefined
   | void
@@ -52,9 +56,9 @@ export type StoredLeaf =
   | ArrayBufferView
   | StoredClasses[keyof StoredClasses];
 
-/** Part of `Stored`: the types that JSON leaves out. */
+/** Part of `Stored`: a function or class, which JSON leaves out. */
 // biome-ignore lint/complexity/noBannedTypes: it includes classes
-export type StoredOmitted = Function | symbol;
+export type StoredOmitted = Function;
 
 /** Part of `Stored`: a `T` whose `toJSON()` returns `Json`. The type `object` says nothing, so it stands for the fields. */
 export type StoredJson<T, Json> = unknown extends Json
@@ -93,30 +97,32 @@ export type StoredFields<T> = {
     ? Key
     : [T[Key]] extends [undefined]
       ? Key
-      : [T[Key]] extends [StoredOmitted | undefined]
+      : [T[Key]] extends [StoredOmitted | symbol | undefined]
         ? never
         : Key]: Stored<T[Key]>;
 };
 
 /**
- * Part of `Stored`: whether no level below these parts changes. The limit of 24 levels ends the search in a recursive type.
- * A test of assignability would be shorter, but the compiler assumes that it holds below the third nested array.
+ * Part of `Stored`: whether no level of a `T` changes. The limit of 24 levels ends the search in a recursive type.
+ * Unlike a test of assignability, it also finds a class below several levels of one generic type.
  */
-export type IsStoredUnchanged<Parts, Levels extends readonly 0[] = []> = [Parts] extends [never]
-  ? true
-  : [Extract<Parts, symbol>] extends [never]
-    ? Levels["length"] extends 24
-      ? true
-      : IsStoredUnchanged<StoredParts<Parts>, [...Levels, 0]>
-    : false;
+export type IsStoredUnchanged<T, Levels extends readonly 0[] = []> = [T] extends [infer Parts]
+  ? [Parts] extends [never]
+    ? true
+    : [Extract<Parts, StoredOmitted>] extends [never]
+      ? Levels["length"] extends 24
+        ? true
+        : IsStoredUnchanged<StoredParts<Parts>, [...Levels, 0]>
+      : false
+  : never;
 
-/** Part of `Stored`: the union of the types directly inside a `T`, or `symbol` if `T` itself changes. */
+/** Part of `Stored`: the union of the types directly inside a `T`, or `StoredOmitted` if `T` itself changes. */
 export type StoredParts<T> = T extends StoredLeaf
   ? never
   : T extends Date
     ? StoredPartsIf<T, keyof Date | StoredBrandKey, never>
     : T extends StoredOmitted | { toJSON(key: never): unknown }
-      ? symbol
+      ? StoredOmitted
       : T extends readonly (infer Element)[]
         ? StoredPartsIf<T, keyof unknown[] | `${number}` | StoredBrandKey, Element>
         : T extends ReadonlyMap<infer Key, infer Value>
@@ -125,12 +131,22 @@ export type StoredParts<T> = T extends StoredLeaf
             ? StoredPartsIf<T, keyof Set<Member>, Member>
             : T extends object
               ? { [Key in keyof T]: T[Key] } extends T // It lacks private members.
-                ? { [Key in keyof T]-?: unknown extends T[Key] ? never : T[Key] }[keyof T]
-                : symbol
+                ? {
+                    // `any` would absorb the other parts, and as an index signature also the other keys.
+                    [Key in keyof T as unknown extends T[Key] ? never : Key]-?: [T[Key], symbol] extends [
+                      symbol,
+                      T[Key],
+                    ]
+                      ? StoredOmitted
+                      : T[Key];
+                  } extends infer Fields
+                  ? Fields[keyof Fields]
+                  : never
+                : StoredOmitted
               : never;
 
 /** Part of `Stored`: the keys that brand a date or an array, and do not exist at run time. */
 export type StoredBrandKey = symbol | `_${string}`;
 
 /** Part of `Stored`: the `Part` of a built-in type, unless `T` adds members to its `Keys`. `any` would absorb other parts. */
-export type StoredPartsIf<T, Keys, Part> = keyof T extends Keys ? (unknown extends Part ? never : Part) : symbol;
+export type StoredPartsIf<T, Keys, Part> = keyof T extends Keys ? (unknown extends Part ? never : Part) : StoredOmitted;

@@ -93,5 +93,8 @@ async function results<Out>(handles: readonly TaskHandle<Out>[]): Promise<Stored
 typeOf(await logged("a", async () => new Money())).is<string>(true);
 typeOf(await run(fee, "a", true)).is<string>(true);
 typeOf(await results([handle])).is<string[]>(true);
+export async function idOf<Row extends { id: string }>(load: () => Promise<Row>): Promise<string> {
+  return (await task.step("load", load)).id;
+}
 // @ts-expect-error A `T` may be an instance.
 export const untrue = <T>(value: T): Promise<T> => task.step("a", () => value);

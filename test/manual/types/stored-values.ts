@@ -1,4 +1,7 @@
-/** Type tests of `Stored`. `npm run types` checks this file; it is never run. */
+/**
+ * Type tests of `Stored`. `npm run types` checks this file; it is never run. `StoredClasses` is tested in
+ * `scripts/package/app/stored-classes.ts`, because a declaration here would reach the API reference.
+ */
 import type { Stored } from "quorate";
 import { type Same, typeOf } from "./type-of.ts";
 
@@ -40,6 +43,7 @@ keeps<Record<string, Order>>(true);
 keeps<Record<string, never>>(true);
 keeps<{ a?: never; b: undefined; c: null }>(true);
 keeps<AggregateError>(true);
+keeps<{ path: PropertyKey[]; message: string }[]>(true);
 keeps<unknown>(true);
 keeps<unknown[]>(true);
 keeps<object>(true);
@@ -62,6 +66,7 @@ becomes<ReadonlyMap<Any, ReadonlySet<Money>>, ReadonlyMap<Any, ReadonlySet<strin
 becomes<Record<string, Money>, Record<string, string>>(true);
 becomes<{ fee: Money | string }, { fee: string }>(true);
 becomes<URL, string>(true);
+becomes<{ [column: string]: Any; fee: Money }, { [column: string]: Any; fee: string }>(true);
 becomes<
   { fee: Money; body: Any; extra: unknown; order: Order },
   { fee: string; body: Any; extra: unknown; order: Order }
@@ -87,6 +92,7 @@ declare class Secret {
   private value: string;
 }
 becomes<Account, { readonly id: OrderId; balance: string }>(true);
+becomes<{ id: number; tag: symbol }, { id: number }>(true);
 becomes<Secret, { name: string }>(true);
 becomes<{ id: number; tag: symbol; make: typeof Account }, { id: number }>(true);
 becomes<{ label: string | (() => string) }, { label: string | undefined }>(true);
@@ -144,19 +150,4 @@ interface Page<Item> {
   items: Item[];
 }
 declare const pages: Stored<Page<Page<Page<Page<Page<Page<Money>>>>>>>;
-typeOf(pages.items[0]?.items[0]?.items[0]?.items[0]?.items[0]?.items).is<string[] | undefined>(true);
-
-// A declared class keeps its type.
-declare class Quantity {
-  private unit: string;
-  times(factor: number): Quantity;
-  toJSON(): string;
-}
-declare module "quorate" {
-  interface StoredClasses {
-    Quantity: Quantity;
-  }
-}
-keeps<Quantity>(true);
-keeps<{ total?: Quantity; byName: Map<string, Quantity[]> }>(true);
-becomes<{ total: Quantity; fee: Money }, { total: Quantity; fee: string }>(true);
+typeOf(pages.items.at(0)?.items[0]?.items[0]?.items[0]?.items[0]?.items).is<string[] | undefined>(true);

@@ -1,0 +1,38 @@
+// It is only compiled, with declarations, which must be able to name the inferred types of these exports.
+import type { Quorate, RunningTask } from "quorate";
+import type { Charge } from "./stored-union.ts";
+
+export declare class Quantity {
+  private unit: string;
+  times(factor: number): Quantity;
+  toJSON(): string;
+}
+
+export declare class Line {
+  quantity: Quantity;
+  link: URL;
+  parts?: Line[];
+  total(): number;
+}
+
+declare module "quorate" {
+  interface StoredClasses {
+    Quantity: Quantity;
+  }
+}
+
+export async function main(q: Quorate) {
+  const type = q.tasks.define("line", (_: null, task) => task.step("line", () => new Line()));
+  const line = await type.run(null);
+  line.quantity.times(2);
+  line.parts?.[0]?.quantity.times(2);
+  line.link satisfies string;
+  // @ts-expect-error This class is not declared.
+  line.total();
+  return line;
+}
+
+export const step = <T>(task: RunningTask, run: () => T) => task.step("generic", run);
+export const pair = <T>(task: RunningTask, run: () => T) =>
+  task.step("generic", () => ({ value: run(), at: new Date() }));
+export const charge = (task: RunningTask, run: () => Promise<Charge>) => task.step("union", run);
