@@ -54,6 +54,7 @@ export type StoredLeaf =
   | void
   | ArrayBuffer
   | ArrayBufferView
+  // oxlint-disable-next-line typescript/no-redundant-type-constituents -- it is `never` until an application declares a class
   | StoredClasses[keyof StoredClasses];
 
 /** Part of `Stored`: a function or class, which JSON leaves out. */

@@ -1,6 +1,5 @@
 /** Contexts for unit tests that call a handler or a step's function directly. Nothing is stored, replayed or retried. */
 
-import type { Stored } from "../../client/codec/stored.ts";
 import type { TaskMessages } from "../../client/work/tasks/format/task/message-types.ts";
 import { TASK_INFO } from "../../client/work/tasks/format/task/task-info.ts";
 import type { TaskReceiveOptions } from "../../client/work/tasks/run/context.ts";
@@ -52,12 +51,11 @@ export function mockTask<State = unknown, Messages extends TaskMessages = TaskMe
     checkpoint: async (state) => void Object.assign(task, { state }),
     progress: async () => undefined,
     heartbeat: () => undefined,
-    async step<T>(name: string, run: (step: RunningStep) => T | PromiseLike<T>): Promise<Stored<T>> {
+    async step(name, run) {
       const index = calls.get(name) ?? 0;
       calls.set(name, index + 1);
       const { id, signal, effect, publish, append, log } = task;
-      const step = mockStep({ key: `${id}/${name}/${index}`, signal, effect, publish, append, log });
-      return (await run(step)) as Stored<T>;
+      return await run(mockStep({ key: `${id}/${name}/${index}`, signal, effect, publish, append, log }));
     },
     sleep: async () => undefined,
     race: race as RunningTask["race"],
