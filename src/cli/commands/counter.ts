@@ -1,6 +1,7 @@
 /** Implements the `quorate counter` subcommands: `get`, `add` and `set`. */
 import { type Command, InvalidArgumentError } from "commander";
 import type { CallOptions } from "../../client/connection/store.ts";
+import { KEEP_LAYOUT } from "../../client/coordination/counter-options.ts";
 import type { DistributedCounter } from "../../client/coordination/interfaces.ts";
 import { backendsHelp } from "../backends/table.ts";
 import { withFeature } from "../backends/with-feature.ts";
@@ -67,7 +68,7 @@ function runCounterOperation(
   update?: { readonly set: bigint },
 ): Promise<void> {
   return withFeature("counter")(terminal, command, {}, async ({ q, call, print }) => {
-    const result = await run(q.counter(name), call);
+    const result = await run(q.counter(name, KEEP_LAYOUT), call);
     const json: JsonObject = update === undefined ? { value: result } : { value: update.set, previous: result };
     print({
       plain: () => `${result}\n`,

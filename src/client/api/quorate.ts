@@ -11,7 +11,8 @@
  *        ├─ wait-queue.ts, acquirer.ts, hold.ts  FIFO wait queues and held resources
  *        │     mutex, read-write-lock, semaphore, multi-lock, election, ranked-election, double-barrier
  *        ├─ exactly-once-key.ts                  one key with exactly-once updates
- *        │     counter, sharded-counter, atomic-value, latch, block-ids
+ *        │     sharded-counter, atomic-value, latch, block-ids
+ *        ├─ counter                              batched exactly-once updates, in one key or a key for each writer
  *        ├─ membership, snowflake-ids            keys attached to a session
  *        ├─ partitions/                          one lock for each partition, divided among the members
  *        ├─ barrier, rate-limiter                keys that need no session
@@ -27,7 +28,7 @@ import { AtomicValue } from "../coordination/atomic-value.ts";
 import { Barrier } from "../coordination/barrier.ts";
 import { BlockIds, type BlockIdsOptions } from "../coordination/block-ids.ts";
 import { type Capabilities, storeCapabilities } from "../coordination/capabilities.ts";
-import { COUNTER, Counter, HighRateCounter } from "../coordination/counter.ts";
+import { Counter } from "../coordination/counter.ts";
 import { DoubleBarrier, type DoubleBarrierOptions } from "../coordination/double-barrier.ts";
 import { Election, type ElectionOptions } from "../coordination/election.ts";
 import { Guard } from "../coordination/guard.ts";
@@ -55,7 +56,6 @@ import { setDefaultTimeout } from "../session/cluster-context.ts";
 import { HolderCallbacks } from "../session/holder-callbacks.ts";
 import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../session/session.ts";
 import { SharedSession } from "../session/shared-session.ts";
-import { SharedTable } from "../session/shared-state.ts";
 import { observePartitions } from "../telemetry/meter.ts";
 import { rememberPartitions } from "../telemetry/partition-metrics.ts";
 import type { GlobalTransaction } from "../transactions/global-transaction.ts";
@@ -150,7 +150,6 @@ export class Quorate implements AsyncDisposable {
   readonly #writers: SharedSession;
   readonly #queues: QueueServices;
   readonly #topics: TopicServices;
-  readonly #highRateCounters = new SharedTable<HighRateCounter>();
 
   constructor(store: Store, options: QuorateOptions = {}) {
     is.store(store, "Quorate", "store");
@@ -228,14 +227,12 @@ export class Quorate implements AsyncDisposable {
     return new Counter(this.#writers, name, options);
   }
 
-  /** Returns a counter that shares its value with `counter(name)`, but batches concurrent additions. */
-  highRateCounter(name: string, options?: CounterOptions): HighRateCounter {
-    const checked = checkOptions("highRateCounter", options, COUNTER);
-    const key = `${checked.layout} ${is.string(name, "counter", "name")}`;
-    return this.#highRateCounters.get(key, () => new HighRateCounter(this.#writers, name, checked));
+  /** The same as `counter`. */
+  highRateCounter(name: string, options?: CounterOptions): Counter {
+    return this.counter(name, options);
   }
 
-  /** Returns a counter that is spread over several keys, for many concurrent writers. */
+  /** Returns a counter with its own keys, whose additions have no order and return nothing. Prefer `counter`. */
   shardedCounter(name: string, options?: ShardedCounterOptions): ShardedCounter {
     return new ShardedCounter(this.#writers, name, options);
   }

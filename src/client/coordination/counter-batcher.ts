@@ -1,106 +1,137 @@
 /**
- * Batches the additions to a counter that are made while a transaction is in flight into the next one.
+ * Combines the updates of a counter that are made while a transaction is in flight into the next one.
  *
- *     add add add │ add add          each group is one transaction; each addition still returns its own result
+ *     add add set add │ add add      each group is one transaction; each update still returns its own result
  *
- * A call that times out or is aborted before its batch is sent has no effect. All additions in a batch fail together.
+ * Updates apply in the order of the calls. A call that times out or is aborted while its batch is not in flight has no
+ * effect, and the batch continues without it. Any other error fails the whole batch.
  */
 
 import type { Clock } from "../../environment.ts";
+import type { QuorateError } from "../../errors.ts";
 import { currentTrace } from "../../shared/tracing/context.ts";
 import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../context/caller.ts";
 import { OperationContext } from "../context/operation-context.ts";
-import type { CounterLayout } from "./counter-options.ts";
+import type { LayoutChoice } from "./counter-options.ts";
 import { outcomeUnknown } from "./errors.ts";
 
-/** Adds `sum` and returns the value just before. `layout` is the last one that an addition of the batch asked for. */
-type AddBatch = (sum: bigint, ctx: OperationContext, layout: CounterLayout | undefined) => Promise<bigint>;
+export type CounterUpdate = { readonly add: bigint } | { readonly set: bigint };
 
-interface PendingAdd {
+export function updated(value: bigint, update: CounterUpdate): bigint {
+  return "add" in update ? value + update.add : update.set;
+}
+
+export interface CounterBatch {
+  /** Has the effect of all the batch's updates. */
+  readonly update: CounterUpdate;
+  /** The last choice other than `"automatic"`, if there is one. */
+  readonly layout: LayoutChoice;
+  /** Ends once all callers have given up. Its `hasGivenUp` is true as soon as one has. */
+  readonly ctx: OperationContext;
+  /** Whether one of the calls was made before the client's previous call had returned. */
+  readonly isConcurrent: boolean;
+  /** The writer sets it before it sends the update, and clears it when it knows that the attempt had no effect. */
+  mayBeApplied: boolean;
+}
+
+interface PendingUpdate {
   readonly inTrace: InTrace;
-  readonly delta: bigint;
+  readonly update: CounterUpdate;
   readonly caller: Caller;
-  readonly layout: CounterLayout | undefined;
+  readonly layout: LayoutChoice;
+  readonly isConcurrent: boolean;
   readonly done: PromiseWithResolvers<bigint>;
-  /** Null until the addition is in a batch. The batch is cancelled once all of its callers have given up. */
-  batch: { readonly ctx: OperationContext; callers: number } | null;
+  batch: (CounterBatch & { callers: number }) | null;
 }
 
 export class CounterBatcher {
   readonly #clock: Clock;
   readonly #description: string;
-  readonly #addBatch: AddBatch;
-  #waiting: PendingAdd[] = [];
+  readonly #apply: (batch: CounterBatch) => Promise<bigint>;
+  readonly #waiting = new Set<PendingUpdate>();
+  #calls = 0;
   #isFlushing = false;
 
-  constructor(clock: Clock, description: string, addBatch: AddBatch) {
+  /** @param apply returns the value just before the batch */
+  constructor(clock: Clock, description: string, apply: (batch: CounterBatch) => Promise<bigint>) {
     this.#clock = clock;
     this.#description = description;
-    this.#addBatch = addBatch;
+    this.#apply = apply;
   }
 
-  /** Returns the value just before this addition. */
-  async add(delta: bigint, ctx: OperationContext, layout?: CounterLayout): Promise<bigint> {
+  /** Returns the value just before this update. */
+  async update(update: CounterUpdate, ctx: OperationContext, layout: LayoutChoice): Promise<bigint> {
     ctx.throwIfDone();
-    const add: PendingAdd = {
-      delta,
+    const pending: PendingUpdate = {
+      update,
       caller: ctx,
       layout,
+      isConcurrent: this.#calls++ > 0,
       done: Promise.withResolvers(),
       batch: null,
       inTrace: currentTrace(),
     };
-    this.#waiting.push(add);
+    this.#waiting.add(pending);
     if (!this.#isFlushing) void this.#flush();
     try {
-      return await ctx.race(add.done.promise);
+      return await ctx.race(pending.done.promise);
     } catch (error) {
-      if (add.batch === null) {
-        this.#waiting = this.#waiting.filter((other) => other !== add);
-        throw error;
-      }
-      if (!ctx.isDone) throw error;
-      const unknown = outcomeUnknown(this.#description, error);
-      if (--add.batch.callers === 0) add.batch.ctx.cancel(unknown);
-      throw unknown;
+      this.#waiting.delete(pending);
+      const { batch } = pending;
+      if (batch === null || !ctx.isDone) throw error;
+      const reason = batch.mayBeApplied ? outcomeUnknown(this.#description, error) : (error as QuorateError);
+      if (--batch.callers === 0) batch.ctx.cancel(reason);
+      throw reason;
+    } finally {
+      this.#calls--;
     }
   }
 
   async #flush(): Promise<void> {
     this.#isFlushing = true;
-    // Yield once, so that additions made synchronously after this one join the same batch.
+    // Yield once, so that updates made synchronously after this one join the same batch.
     await Promise.resolve();
-    while (this.#waiting.length > 0) {
-      let adds = this.#waiting;
-      this.#waiting = [];
-      while (adds[0] !== undefined) adds = await adds[0].inTrace(() => this.#send(adds));
+    while (this.#waiting.size > 0) {
+      let parts = [...this.#waiting];
+      this.#waiting.clear();
+      while (parts[0] !== undefined) parts = await parts[0].inTrace(() => this.#send(parts));
     }
     this.#isFlushing = false;
   }
 
-  /** Returns the additions to send again, because the caller of another one gave up before the batch was applied. */
-  async #send(adds: readonly PendingAdd[]): Promise<PendingAdd[]> {
-    const batch = { ctx: new OperationContext(this.#clock, { label: this.#description }), callers: adds.length };
-    batch.ctx.caller = new BatchCaller(adds);
-    batch.ctx.isPatient = true;
-    let sum = 0n;
-    let layout: CounterLayout | undefined;
-    for (const add of adds) {
-      add.batch = batch;
-      sum += add.delta;
-      layout = add.layout ?? layout;
-    }
+  /** Returns the updates to send again, because the caller of another one gave up before the batch was applied. */
+  async #send(parts: readonly PendingUpdate[]): Promise<PendingUpdate[]> {
+    const ctx = new OperationContext(this.#clock, { label: this.#description });
+    ctx.caller = new BatchCaller(parts);
+    ctx.isPatient = true;
+    const batch = {
+      update: parts.reduce<CounterUpdate>((sum, { update }) => combined(sum, update), { add: 0n }),
+      layout: parts.findLast(({ layout }) => layout !== "automatic")?.layout ?? "automatic",
+      ctx,
+      isConcurrent: parts.some(({ isConcurrent }) => isConcurrent),
+      mayBeApplied: false,
+      callers: parts.length,
+    };
+    for (const part of parts) part.batch = batch;
     try {
-      let value = await this.#addBatch(sum, batch.ctx, layout);
-      for (const { delta, done } of adds) {
+      let value = await this.#apply(batch);
+      for (const { update, done } of parts) {
         done.resolve(value);
-        value += delta;
+        value = updated(value, update);
       }
     } catch (error) {
-      if (error instanceof WithdrawnError) return stillWanted(adds, ({ done }, reason) => done.reject(reason));
-      for (const { done } of adds) done.reject(error);
+      if (error instanceof WithdrawnError) {
+        batch.mayBeApplied = false;
+        return stillWanted(parts, ({ done }, reason) => done.reject(reason));
+      }
+      for (const { done } of parts) done.reject(error);
     }
     return [];
   }
+}
+
+function combined(first: CounterUpdate, second: CounterUpdate): CounterUpdate {
+  if ("set" in first) return { set: updated(first.set, second) };
+  return "set" in second ? second : { add: first.add + second.add };
 }

@@ -1,5 +1,5 @@
 /**
- * The keys of a counter in the per-writer layout, and the transactions that change them. docs/internals/counters.md has
+ * The keys of a counter, and the transactions that change them. docs/internals/counters.md has
  * the correctness argument.
  *
  *     value             per-writer:<base>, or per-writer-sealed:<base> before a fold; a number in the single layout
@@ -47,6 +47,11 @@ export interface CounterState {
 /** Whether a counter whose `value` key contains `text` is in the per-writer layout. */
 export function isPerWriter(text: ByteString | null): boolean {
   return text?.startsWith("per-writer") === true;
+}
+
+/** Returns the state that a fold leaves at `revision`. */
+export function folded(value: bigint, layout: CounterLayout, revision: number): CounterState {
+  return { layout, isSealed: false, base: value, baseRevision: revision, parts: [], value };
 }
 
 /** Returns the counter's value at `revision`, which must be the modification revision of one of its parts. */
@@ -145,6 +150,8 @@ export class CounterKeys {
 
   /** Replaces a counter that is sealed or in the single layout with one that has `value` and no parts. */
   fold(state: CounterState, value: bigint, layout: CounterLayout): TxnRequest {
+    if (state.layout === "single" && layout === "single")
+      return this.#ifUnchanged(state, [putOp(this.#valueKey, `${value}`)]);
     // A session has two parts if it gave up on the write that created the first. Only its last write can be awaited.
     const oldestFirst = state.parts.toSorted((a, b) => a.kv.modRevision - b.kv.modRevision);
     const lastWrites = new Map(oldestFirst.map(({ owner, kv }) => [this.resultKey(owner), kv.modRevision]));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Kv } from "../kv/kv.ts";
-import { Counter, HighRateCounter } from "./counter.ts";
+import { Counter } from "./counter.ts";
 import { MAX_PARTS, WRITES_PER_FOLD } from "./counter-layout.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
@@ -46,7 +46,7 @@ test("clients without the option read and update a per-writer counter, and keep 
   const plain = new Counter(source, "c");
   await run(writers[0].counter.add(5));
   assert.equal(await run(new Counter(source, "c").get({ timeoutMs: 100 })), 5n);
-  assert.equal(await run(new HighRateCounter(source, "c").add(-7)), -2n);
+  assert.equal(await run(new Counter(source, "c").add(-7)), -2n);
   assert.equal(await run(plain.set(10)), -2n);
   assert.deepEqual([(await run(kv.get(VALUE)))?.value, parts()], ["per-writer:10", 0]);
   assert.equal(await run(writers[0].counter.add()), 11n);

@@ -1,6 +1,7 @@
 /**
- * Updates a counter that is in the per-writer layout, or is to change its layout. `counter-layout.ts` has the keys.
+ * Updates a counter in either layout. `counter-layout.ts` has the keys.
  *
+ *     any update in the single layout             compare and swap `value`; after repeated conflicts, convert it too
  *     add                                         put the session's part, and read all parts
  *     set, change of layout, a limit of parts     seal ──▶ fold the parts into `value`, together with the update
  *
@@ -13,28 +14,21 @@ import { Backoff } from "../connection/backoff.ts";
 import type { ReadOptions } from "../connection/store.ts";
 import { isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeAt, rangeRequest } from "../kv/requests.ts";
-import { Turns } from "../kv/turns.ts";
 import { patiently } from "../session/preliminary-request.ts";
 import type { Session, SessionSource } from "../session/session.ts";
-import { CounterBatcher } from "./counter-batcher.ts";
-import { CounterKeys, type CounterState, valueAt } from "./counter-layout.ts";
-import type { CounterLayout } from "./counter-options.ts";
+import { type CounterBatch, CounterBatcher, type CounterUpdate, updated } from "./counter-batcher.ts";
+import { CounterKeys, type CounterState, folded, valueAt } from "./counter-layout.ts";
+import type { CounterLayout, LayoutChoice } from "./counter-options.ts";
 import { outcomeUnknown } from "./errors.ts";
-import { ATTEMPTS_BEFORE_BACKOFF, attemptOnce, conflictBackoff } from "./exactly-once-key.ts";
+import { ATTEMPTS_BEFORE_BACKOFF, attemptOnce, conflictBackoff, WRITES_BETWEEN_READS } from "./exactly-once-key.ts";
 
 /**
  * How long a writer waits for another writer's fold, before it assumes a crash and folds the counter itself. It allows
  * for the round trip of a distant client.
  */
 const FOLD_WAIT_MS = 500;
-
-const sets = new Turns();
-
-export type CounterUpdate = { readonly add: bigint } | { readonly set: bigint };
-
-export function updated(value: bigint, update: CounterUpdate): bigint {
-  return "add" in update ? value + update.add : update.set;
-}
+/** The first conflict may only show that the cached state was out of date. */
+const CONFLICTS_BEFORE_CONVERSION = 2;
 
 export class CounterWriter {
   readonly #source: SessionSource;
@@ -46,45 +40,39 @@ export class CounterWriter {
   #cached: { readonly session: Session; readonly state: CounterState } | null = null;
   /** The last seal that was waited for. The wait continues across calls, whose timeouts may be shorter. */
   #seal = { revision: 0, foldAt: 0 };
+  /** The revision of this writer's last seal, which it need not wait for. */
+  #ownSeal = 0;
+  /** The batches of concurrent calls that have been written in the single layout. */
+  #busyWrites = 0;
 
   constructor(source: SessionSource, prefix: ByteString, description: string) {
     this.#source = source;
     this.#prefix = prefix;
     this.#description = description;
     this.#keys = new CounterKeys(prefix, description);
-    this.#batcher = new CounterBatcher(source.store.clock, description, (add, ctx, layout) =>
-      this.#apply({ add }, ctx, layout),
-    );
+    this.#batcher = new CounterBatcher(source.store.clock, description, (batch) => this.#apply(batch));
   }
 
   async get(options: ReadOptions): Promise<bigint> {
     return this.#keys.decode((await this.#source.store.range(this.#keys.range, options)).kvs).value;
   }
 
-  /**
-   * Applies an update and returns the value just before it.
-   * @param layout the layout to leave the counter in; undefined keeps its layout
-   */
-  update(update: CounterUpdate, ctx: OperationContext, layout: CounterLayout | undefined): Promise<bigint> {
-    return "add" in update ? this.#batcher.add(update.add, ctx, layout) : this.#set(update, ctx, layout);
+  /** Applies an update and returns the value just before it. */
+  update(update: CounterUpdate, ctx: OperationContext, layout: LayoutChoice): Promise<bigint> {
+    return this.#batcher.update(update, ctx, layout);
   }
 
-  async #set(update: CounterUpdate, ctx: OperationContext, layout: CounterLayout | undefined): Promise<bigint> {
-    using _turn = await sets.take(this.#source, this.#prefix, ctx);
-    return await this.#apply(update, ctx, layout);
-  }
-
-  async #apply(update: CounterUpdate, ctx: OperationContext, wanted: CounterLayout | undefined): Promise<bigint> {
+  async #apply(batch: CounterBatch): Promise<bigint> {
+    const { update, ctx } = batch;
     const { random } = this.#source.store;
     const backoff = conflictBackoff(random);
     let known = this.#cached;
     this.#cached = null;
-    let ownSeal = 0;
     for (let conflicts = 0; ; ) {
       const session = await ctx.race(this.#source.current(ctx.callOptions()));
       let state = known?.session === session ? known.state : await this.#read(ctx);
-      if (state.isSealed && state.baseRevision !== ownSeal) state = await this.#waitForFold(state, ctx);
-      const layout = wanted ?? state.layout;
+      if (state.isSealed && state.baseRevision !== this.#ownSeal) state = await this.#waitForFold(state, ctx);
+      const layout = layoutAfter(batch, state, conflicts);
       const canFold = state.isSealed || state.layout === "single";
       const addition =
         !canFold && layout === "per-writer" && "add" in update
@@ -95,18 +83,25 @@ export class CounterWriter {
       known = null;
       // Nothing is in flight, so a session that ended during the reads leaves no doubt about the outcome.
       if (!session.check()) continue;
+      ctx.throwIfGivenUp();
+      batch.mayBeApplied = canFold || addition !== null;
       const settled = await attemptOnce(session, this.#prefix, request, ctx);
+      if ("refused" in settled || !settled.applied) batch.mayBeApplied = false;
       if ("refused" in settled) {
         if (!this.#source.replaces) throw settled.refused;
       } else if (!settled.applied) {
         if (++conflicts < ATTEMPTS_BEFORE_BACKOFF) known = { session, state: this.#stateIn(settled.responses, 0) };
         else await ctx.sleep(backoff.next());
       } else if (canFold) {
+        // A busy client would win every compare-and-swap. Others can commit while it reads.
+        const isReadDue = layout === "single" && batch.isConcurrent && ++this.#busyWrites % WRITES_BETWEEN_READS === 0;
+        if (!isReadDue)
+          this.#cached = { session, state: folded(updated(state.value, update), layout, settled.revision) };
         return state.value;
       } else if (addition !== null && "add" in update) {
         return (await this.#resultOf(session, settled.revision, settled.responses, ctx)) - update.add;
       } else {
-        ownSeal = settled.revision;
+        this.#ownSeal = settled.revision;
         if (settled.responses !== null) known = { session, state: this.#stateIn(settled.responses, 1) };
       }
     }
@@ -175,4 +170,11 @@ export class CounterWriter {
     const { store } = this.#source;
     return (await patiently(store, ctx, () => store.range(request, ctx.callOptions()))).kvs;
   }
+}
+
+/** A `set` does not convert, because it takes two transactions in the per-writer layout. */
+function layoutAfter({ layout, update }: CounterBatch, state: CounterState, conflicts: number): CounterLayout {
+  if (layout === "single" || layout === "per-writer") return layout;
+  const isContended = layout === "automatic" && "add" in update && conflicts >= CONFLICTS_BEFORE_CONVERSION;
+  return isContended ? "per-writer" : state.layout;
 }

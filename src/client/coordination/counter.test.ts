@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Counter, HighRateCounter } from "./counter.ts";
+import { Counter } from "./counter.ts";
 import { ShardedCounter } from "./sharded-counter.ts";
 import { Outcome, Participants } from "./testing/participants.ts";
 
@@ -104,22 +104,21 @@ test("an addition fails with OUTCOME_UNKNOWN if it times out in flight, or if it
   store.faults.refuse(30_000);
   const other = new Outcome(counter.add());
   await world.advance(60_000);
-  assert.equal(late.pending, false);
-  assert.equal(other.code, "OUTCOME_UNKNOWN");
+  assert.equal(late.code, "OUTCOME_UNKNOWN");
+  // It waited behind the first and was not sent in that session.
+  assert.equal(other.value, await world.runUntil(counter.get()));
 });
 
 test("an addition that timed out during an outage is not applied after the outage", async () => {
-  for (const CounterClass of [Counter, HighRateCounter]) {
-    const world = new Participants();
-    const { source, store } = world.join(600_000);
-    const counter = new CounterClass(source, "a");
-    await world.runUntil(counter.add());
-    store.faults.refuse(30_000);
-    await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 1_000 })), { code: "OUTCOME_UNKNOWN" });
-    await world.advance(60_000);
-    assert.equal(await world.runUntil(counter.get()), 1n, CounterClass.name);
-    assert.equal(await world.runUntil(counter.add()), 2n, CounterClass.name);
-  }
+  const world = new Participants();
+  const { source, store } = world.join(600_000);
+  const counter = new Counter(source, "a");
+  await world.runUntil(counter.add());
+  store.faults.refuse(30_000);
+  await assert.rejects(world.runUntil(counter.add(1, { timeoutMs: 1_000 })), { code: "OUTCOME_UNKNOWN" });
+  await world.advance(60_000);
+  assert.equal(await world.runUntil(counter.get()), 1n);
+  assert.equal(await world.runUntil(counter.add()), 2n);
 });
 
 test("a counter supports values above 2^53 and rejects fractions", async () => {
@@ -133,10 +132,10 @@ test("a counter supports values above 2^53 and rejects fractions", async () => {
   await assert.rejects(counter.add(0.5), { code: "INVALID_ARGUMENT" });
 });
 
-test("a high-rate counter batches concurrent additions and returns each caller's own result", async () => {
+test("a counter batches concurrent additions and returns each caller's own result", async () => {
   const world = new Participants();
   const { source, store } = world.join();
-  const counter = new HighRateCounter(source, "a");
+  const counter = new Counter(source, "a");
   await world.runUntil(counter.add(0));
   const before = world.server.keyspace.revision;
   store.faults.nextWrites("applied");

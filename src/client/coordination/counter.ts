@@ -4,8 +4,8 @@
  *     counter/<name>//value              the value, a decimal integer of any size
  *     counter/<name>//writer/<lease>     see `exactly-once-key.ts`
  *
- * That is the single layout, in which an update is retried if another one commits first. In the per-writer layout
- * (`counter-layout.ts`), additions do not conflict. A counter changes its layout only if a caller asks for that.
+ * That is the single layout, in which an update is retried if another one commits first. Repeated conflicts convert the
+ * counter to the per-writer layout (`counter-layout.ts`), in which additions do not conflict.
  *
  * Guarantees: `add` returns the value immediately after its own addition. Updates from all clients are linearizable.
  *
@@ -22,141 +22,58 @@ import { describeNamed, namePrefix } from "../kv/names.ts";
 import { clusterContext } from "../session/cluster-context.ts";
 import type { SessionSource } from "../session/session.ts";
 import { SharedState } from "../session/shared-state.ts";
-import { CounterBatcher } from "./counter-batcher.ts";
-import { isPerWriter } from "./counter-layout.ts";
-import type { CounterLayout, CounterOptions } from "./counter-options.ts";
-import { type CounterUpdate, CounterWriter, updated } from "./counter-writer.ts";
+import { type CounterOptions, defaultChoice, type LayoutChoice } from "./counter-options.ts";
+import { CounterWriter } from "./counter-writer.ts";
 import { mismatch } from "./errors.ts";
-import { ExactlyOnceKey } from "./exactly-once-key.ts";
 
 export const COUNTER: Spec<CounterOptions> = { layout: is.oneOf("single", "per-writer") };
 
 const writers = new SharedState<CounterWriter>();
 
 /**
- * A distributed counter. Each addition is applied exactly once, even if its response is lost.
+ * A distributed counter. Each addition is applied exactly once, even if its response is lost. A client's concurrent
+ * updates share a request.
  *
  * Calls fail with `MISMATCH` if the counter's key does not contain a number.
  */
 export class Counter {
   readonly name: string;
-  readonly #handle: CounterHandle;
+  readonly #source: SessionSource;
+  readonly #description: string;
+  readonly #layout: LayoutChoice;
+  readonly #writer: CounterWriter;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or an option is invalid */
   constructor(source: SessionSource, name: string, options?: CounterOptions) {
+    this.#layout = checkOptions("counter", options, COUNTER).layout ?? defaultChoice(options);
+    const description = describeNamed("counter", name);
+    const prefix = namePrefix("counter", name);
     this.name = name;
-    this.#handle = new CounterHandle(source, name, checkOptions("counter", options, COUNTER));
+    this.#source = source;
+    this.#description = description;
+    this.#writer = writers.get(source, prefix, () => new CounterWriter(source, prefix, description));
   }
 
   /** Returns the current value, initially 0. */
-  get(options?: ReadOptions): Promise<bigint> {
-    return this.#handle.get(options);
-  }
-
-  /** Adds an integer, which may be negative, and returns the new value. */
-  async add(delta: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
-    using ctx = this.#handle.context("counter.add", options);
-    const add = toBigInt(delta, this.#handle.description);
-    return (await this.#handle.update({ add }, ctx)) + add;
-  }
-
-  /** Sets the counter and returns the previous value. */
-  async set(number: bigint | number, options?: CallOptions): Promise<bigint> {
-    using ctx = this.#handle.context("counter.set", options);
-    return await this.#handle.update({ set: toBigInt(number, this.#handle.description) }, ctx);
-  }
-}
-
-/** A counter for frequent updates: additions made while a request is in flight are batched. Reuse the object. */
-export class HighRateCounter {
-  readonly name: string;
-  readonly #handle: CounterHandle;
-  readonly #batcher: CounterBatcher;
-
-  /** @throws QuorateError `INVALID_ARGUMENT` if the name or an option is invalid */
-  constructor(source: SessionSource, name: string, options?: CounterOptions) {
-    const handle = new CounterHandle(source, name, checkOptions("highRateCounter", options, COUNTER));
-    this.name = name;
-    this.#handle = handle;
-    this.#batcher = new CounterBatcher(source.store.clock, handle.description, (add, ctx) =>
-      handle.update({ add }, ctx),
-    );
-  }
-
-  /** Returns the current value, initially 0. */
-  get(options?: ReadOptions): Promise<bigint> {
-    return this.#handle.get(options);
+  async get(options?: ReadOptions): Promise<bigint> {
+    return await this.#writer.get(checkOptions("counter.get", options, is.READ));
   }
 
   /** Adds an integer, which may be negative, and returns the value just after this addition. */
   async add(delta: bigint | number = 1n, options?: CallOptions): Promise<bigint> {
-    using ctx = this.#handle.context("highRateCounter.add", options);
-    const add = toBigInt(delta, this.#handle.description);
-    return (await this.#batcher.add(add, ctx)) + add;
-  }
-}
-
-/** Uses only the `value` key, until the per-writer layout is requested or found there. */
-class CounterHandle {
-  readonly description: string;
-  readonly #source: SessionSource;
-  readonly #prefix: ByteString;
-  readonly #layout: CounterLayout | undefined;
-  readonly #valueKey: ExactlyOnceKey;
-  #writer: CounterWriter | null = null;
-
-  constructor(source: SessionSource, name: string, { layout }: CounterOptions) {
-    this.description = describeNamed("counter", name);
-    this.#source = source;
-    this.#prefix = namePrefix("counter", name);
-    this.#layout = layout;
-    this.#valueKey = new ExactlyOnceKey(source, this.#prefix, "value", this.description);
-    if (layout === "per-writer") this.#useWriter();
+    using ctx = this.#context("counter.add", options);
+    const add = toBigInt(delta, this.#description);
+    return (await this.#writer.update({ add }, ctx, this.#layout)) + add;
   }
 
-  context(call: string, options: CallOptions | undefined): OperationContext {
-    return clusterContext(this.#source.store, { ...checkOptions(call, options, is.CALL), label: this.description });
+  /** Sets the counter and returns the previous value. */
+  async set(number: bigint | number, options?: CallOptions): Promise<bigint> {
+    using ctx = this.#context("counter.set", options);
+    return await this.#writer.update({ set: toBigInt(number, this.#description) }, ctx, this.#layout);
   }
 
-  async get(options: ReadOptions | undefined): Promise<bigint> {
-    options = checkOptions("counter.get", options, is.READ);
-    if (this.#writer !== null) return await this.#writer.get(options);
-    const { clock } = this.#source.store;
-    const startedAt = clock.now();
-    const { value } = await this.#valueKey.read(options);
-    if (!isPerWriter(value)) return parseCounterValue(value, this.description);
-    if (options.timeoutMs)
-      options = { ...options, timeoutMs: Math.max(1, startedAt + options.timeoutMs - clock.now()) };
-    return await this.#useWriter().get(options);
-  }
-
-  /** Applies an update and returns the value just before it. */
-  update(update: CounterUpdate, ctx: OperationContext): Promise<bigint> {
-    return this.#writer?.update(update, ctx, this.#layout) ?? this.#updateValueKey(update, ctx);
-  }
-
-  async #updateValueKey(update: CounterUpdate, ctx: OperationContext): Promise<bigint> {
-    let lastSeen: ByteString | null = null;
-    try {
-      return await this.#valueKey.updateInContext((value) => {
-        lastSeen = value;
-        const result = parseCounterValue(value, this.description);
-        return { value: updated(result, update).toString(), result };
-      }, ctx);
-    } catch (error) {
-      // A per-writer value does not parse, so nothing was written.
-      if (!isPerWriter(lastSeen)) throw error;
-      return await this.#useWriter().update(update, ctx, this.#layout);
-    }
-  }
-
-  #useWriter(): CounterWriter {
-    this.#writer ??= writers.get(
-      this.#source,
-      this.#prefix,
-      () => new CounterWriter(this.#source, this.#prefix, this.description),
-    );
-    return this.#writer;
+  #context(call: string, options: CallOptions | undefined): OperationContext {
+    return clusterContext(this.#source.store, { ...checkOptions(call, options, is.CALL), label: this.#description });
   }
 }
 

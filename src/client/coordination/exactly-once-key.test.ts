@@ -2,6 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { streamFrom } from "../../simulator/virtual/random.ts";
 import { Counter } from "./counter.ts";
+import { ShardedCounter } from "./sharded-counter.ts";
 import { Participants } from "./testing/participants.ts";
 
 const CLIENTS = 5;
@@ -16,7 +17,7 @@ test("no client starves when several clients update the same key continuously", 
     const { source, store } = world.join(600_000);
     const random = streamFrom(world.random);
     store.faults.latencyMs = () => random.between(4, 8);
-    const counter = new Counter(source, "c");
+    const counter = new ShardedCounter(source, "c", { shards: 1 });
     while (world.timeline.now < DURATION_MS) {
       const startedAt = world.timeline.now;
       await counter.add();

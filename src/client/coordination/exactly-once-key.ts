@@ -1,6 +1,6 @@
 /**
- * A single key whose updates are applied exactly once, even if a response is lost. Counters, latches and atomic values
- * are built on it.
+ * A single key whose updates are applied exactly once, even if a response is lost. Latches, atomic values and block
+ * IDs are built on it.
  *
  *     <key>                         the value
  *     <prefix>writer/<lease>        marker key on the session's lease: the sequence number of its last write, which
@@ -52,7 +52,7 @@ export const ATTEMPTS_BEFORE_BACKOFF = 3;
 const MIN_BACKOFF_MS = 5;
 const MAX_BACKOFF_MS = 50;
 /** After this many consecutive turns, the next one reads the key. Other clients can commit in that gap. */
-const WRITES_BETWEEN_READS = 4;
+export const WRITES_BETWEEN_READS = 4;
 
 /** The result of the previous turn, and the number of consecutive turns that have written. */
 interface LastWrite {

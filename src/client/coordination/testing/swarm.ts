@@ -12,7 +12,7 @@ import { streamFrom } from "../../../simulator/virtual/random.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { plain } from "../../kv/codec.ts";
 import { SharedSession } from "../../session/shared-session.ts";
-import { Counter, HighRateCounter } from "../counter.ts";
+import { Counter } from "../counter.ts";
 import { Guard } from "../guard.ts";
 import type { Hold } from "../hold.ts";
 import { Group } from "../membership.ts";
@@ -95,8 +95,8 @@ class Swarm {
     this.#loop(client, "election", () => this.#useElection(client));
     this.#loop(client, "group", () => this.#useGroup(client));
     this.#loop(client, "counter", () => this.#add(client, new Counter(client.writers, "c")));
-    const highRateCounter = new HighRateCounter(client.writers, "c");
-    this.#loop(client, "high-rate counter", () => this.#add(client, highRateCounter));
+    const reused = new Counter(client.writers, "c");
+    this.#loop(client, "reused counter", () => this.#add(client, reused));
   }
 
   /**
@@ -279,7 +279,7 @@ class Swarm {
   }
 }
 
-const RECIPES = ["mutex", "read", "write", "semaphore", "election", "group", "counter", "high-rate counter"];
+const RECIPES = ["mutex", "read", "write", "semaphore", "election", "group", "counter", "reused counter"];
 
 /**
  * Runs one simulation.
