@@ -132,7 +132,7 @@ async function holdUntilInterrupted(
   ownership: Ownership,
   { print }: CommandContext,
 ): Promise<void> {
-  const { hold, name, key, leaseId, onEviction } = ownership;
+  const { hold, name, key, leaseId } = ownership;
   const { fence } = hold;
   print({
     plain: () => `${fence}\n`,
@@ -140,13 +140,10 @@ async function holdUntilInterrupted(
     json: () => ({ name, fence, lease: leaseId, key }),
   });
   const { promise, resolve } = Promise.withResolvers<string | null>();
-  const finished = new AbortController();
   interrupt.signal.addEventListener("abort", () => resolve(null), { once: true });
   hold.signal.addEventListener("abort", () => resolve(oneLine(hold.signal.reason)), { once: true });
-  onEviction?.(finished.signal, resolve);
   // Keep the process alive explicitly, because neither signal handlers nor lease renewals do.
   const lossReason = await stayAlive(promise);
-  finished.abort();
   if (lossReason !== null) throw new ExitWith(ExitCode.lost, `quorate: ${lossReason}`);
 }
 

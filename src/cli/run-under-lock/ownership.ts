@@ -1,11 +1,11 @@
 /** Details of a hold that the CLI needs and `HeldLock` does not expose, for both a cluster and the other backends. */
+import { endOnEviction } from "../../client/coordination/eviction.ts";
 import type { Hold } from "../../client/coordination/hold.ts";
 import type { HeldLock } from "../../client/coordination/interfaces.ts";
 import type { BackendHold } from "../../client/drivers/hold.ts";
 import type { Clock } from "../../environment.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
-import { waitForEviction } from "./eviction.ts";
 
 export interface Ownership {
   readonly hold: HeldLock;
@@ -16,18 +16,16 @@ export interface Ownership {
   readonly leaseId: bigint;
   readonly lease: BackendHold["lease"];
   readonly clock: Clock;
-  /**
-   * Calls `report` if another client deletes the hold's key, which `hold.signal` does not detect. Stops watching when
-   * `signal` is aborted.
-   */
-  readonly onEviction?: (signal: AbortSignal, report: (why: string) => void) => void;
 }
 
+/** Also makes the hold end if another client deletes its key. */
 export function ownershipOf(name: string, held: HeldLock): Ownership {
   // The code below tells the two types apart by a property, because `instanceof` would load both implementations.
   const hold = held as Hold | BackendHold;
   if (!("session" in hold)) return { hold, name, key: name, leaseId: 0n, lease: hold.lease, clock: nodeClock };
   const { session } = hold;
+  // A leadership already watches its key.
+  if (!("resign" in held)) endOnEviction(hold);
   return {
     hold,
     name,
@@ -35,12 +33,5 @@ export function ownershipOf(name: string, held: HeldLock): Ownership {
     leaseId: session.id,
     lease: session,
     clock: session.store.clock,
-    onEviction: (signal, report) => {
-      waitForEviction(hold, signal).then(
-        () => report(`the key of ${hold.what} was deleted by another client`),
-        // If the store is closed or denies the watch, only the lease is used to detect a loss of ownership.
-        () => undefined,
-      );
-    },
   };
 }

@@ -46,7 +46,7 @@ const MAX_NOTE_WAIT_MS = 1_000;
  * release was requested
  */
 export async function runWhileHeld(
-  { hold, lease, clock, onEviction }: Ownership,
+  { hold, lease, clock }: Ownership,
   command: readonly [string, ...string[]],
   { env, graceMs, releaseRequested, note, notesWritten }: RunOptions,
 ): Promise<number> {
@@ -94,7 +94,6 @@ export async function runWhileHeld(
   };
   onAbort(hold.signal, (reason) => terminate(reason, "SIGKILL"));
   if (releaseRequested !== undefined) onAbort(releaseRequested, (reason) => terminate(reason, "SIGTERM"));
-  onEviction?.(finished.signal, (why) => terminate(why, "SIGKILL"));
   try {
     const code = await group.ended;
     await terminateRemaining(group, graceMs, note);

@@ -1,5 +1,5 @@
 /**
- * Leader election in order of arrival. The oldest candidate leads until it resigns or its session ends.
+ * Leader election in order of arrival. The oldest candidate leads until it resigns, its session ends or its key is deleted.
  *
  *     election/<name>//<lease>.<n>     one key for the leader and each candidate; value: the value that it publishes
  *
@@ -29,6 +29,7 @@ import { describeNamed, prefixOf } from "../kv/names.ts";
 import { isAbsent, isCreatedAt, prefixRange } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { mismatch } from "./errors.ts";
+import { endOnEviction } from "./eviction.ts";
 import { Hold, whileHeld } from "./hold.ts";
 import { type KeepLeadingOptions, keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
@@ -132,7 +133,9 @@ export class Election {
       },
     );
     const waiter = await monitorOwnHolds(this.#source.store.clock, this.#waitQueue.description, waiting);
-    return new Leadership(this.#waitQueue.description, waiter);
+    const leadership = new Leadership(this.#waitQueue.description, waiter);
+    endOnEviction(leadership);
+    return leadership;
   }
 
   /**

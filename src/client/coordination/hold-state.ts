@@ -58,10 +58,7 @@ export class HoldState {
     this.#source = source;
     stateByHold.set(hold, this);
     source.report("acquired", this);
-    this.#unsubscribe = source.lease.onEnd((reason) => {
-      this.#markGone(() => reason);
-      source.report(hasCode(reason, "SESSION_CLOSED") ? "released" : "lost", this);
-    });
+    this.#unsubscribe = source.lease.onEnd((reason) => this.#endWith(reason));
   }
 
   get what(): string {
@@ -126,8 +123,20 @@ export class HoldState {
     if (!this.#isGone) this.#source.callbacks?.add(this);
   }
 
+  /** Ends the hold because its key no longer exists, although its lease may. */
+  lose(reason: QuorateError): void {
+    if (this.#isGone) return;
+    this.#unsubscribe();
+    this.#endWith(reason);
+  }
+
   interrupt(reason: QuorateError): void {
     if (this.#source.lease.check()) this.#markEnded(() => reason);
+  }
+
+  #endWith(reason: QuorateError): void {
+    this.#markGone(() => reason);
+    this.#source.report(hasCode(reason, "SESSION_CLOSED") ? "released" : "lost", this);
   }
 
   #markGone(createReason: () => QuorateError): void {

@@ -10,11 +10,11 @@
  * the fencing token, increases with each holder. An external resource that rejects tokens lower than the highest it has
  * seen is safe even from a process that was paused in the middle of a write.
  *
- * Not guaranteed: the holder may not notice immediately if its key is deleted manually. Guarded writes are rejected in
+ * Not guaranteed: only a leader notices if its key is deleted manually (`eviction.ts`). Guarded writes are rejected in
  * that case.
  */
 
-import { assert, type QuorateError } from "../../errors.ts";
+import { assert, hasCode, type QuorateError } from "../../errors.ts";
 import { asContext } from "../../shared/arguments/context.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
@@ -22,7 +22,7 @@ import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { runCallbackOf } from "../context/guesses/acquisitions.ts";
 import { sessionClosed } from "../session/errors.ts";
-import { addToLossReport } from "../session/loss-report.ts";
+import { addToLossReport, reportLostLock } from "../session/loss-report.ts";
 import type { Session } from "../session/session.ts";
 import { holderCallbacksOf } from "../session/shared-session.ts";
 import type { HeldLock } from "./held-lock.ts";
@@ -82,7 +82,9 @@ export class Hold implements HeldLock {
       report: (event, state) => {
         // A holder that has blocked the event loop may release before anything has noticed the loss.
         const isLost = event === "lost" || (event === "released" && store.clock.now() >= session.heldUntil);
-        if (isLost) addToLossReport(session, "locks", what);
+        if (event === "lost" && hasCode(state.reason, "EVICTED"))
+          reportLostLock(store.clock, what, "another client deleted its key", null);
+        else if (isLost) addToLossReport(session, "locks", what);
         publishDiagnostic(store, `quorate:hold:${event}`, () => ({
           store,
           what,

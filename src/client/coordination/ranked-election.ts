@@ -37,6 +37,7 @@ import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, rangeRequest 
 import type { Session, SessionSource } from "../session/session.ts";
 import { CANDIDATES_PREFIX, LEADER_KEY, type Leader, observeLeader } from "./election.ts";
 import { evicted, handedOver, mismatch } from "./errors.ts";
+import { endOnEviction } from "./eviction.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { type KeepLeadingOptions, keepLeading, type LeaderWork } from "./keep-leading.ts";
 import { ACQUIRE, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
@@ -81,6 +82,7 @@ export class RankedLeadership extends Hold {
   constructor(description: string, waiter: WaiterKey, number: number, candidates: ByteString, handOverMs: number) {
     super(description, waiter);
     this.number = number;
+    endOnEviction(this);
     outsideTrace(() => this.#watchForChallengers(candidates, handOverMs)).catch(() => undefined);
   }
 

@@ -44,7 +44,7 @@ function describeStall({ minMs, maxMs }: Stall): string {
   return `the event loop was blocked, or the process paused, for ${minMs} to ${maxMs} ms`;
 }
 
-/** For the backends on which each lock has its own lease or claim. */
+/** For a lock that is lost without a session: it has its own lease or claim, or its key was deleted. */
 export function reportLostLock(clock: Clock, lock: string, why: string, stall: Stall | null): void {
   const message = `${lock} is no longer held: ${why}${stall === null ? "" : `; ${describeStall(stall)}`}`;
   logOf(clock).write("warn", { code: CODE, blockedMs: stall?.minMs ?? 0, locks: [lock] }, message);
