@@ -56,6 +56,12 @@ export interface Claim {
    * settled, whatever its outcome, and again after a retryable error.
    */
   release(ctx: OperationContext): Promise<void>;
+  /**
+   * Called by `run()` after the release. Returns true only if the server has shown that the claim no longer held the
+   * resource, and never because of the claim's own release. Implement it if the application's own writes can destroy a
+   * claim. It must not reject.
+   */
+  wasLost?(): Promise<boolean>;
 }
 
 export interface LeaderClaim extends Claim {

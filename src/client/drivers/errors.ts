@@ -19,6 +19,13 @@ export function leaseLost(description: string, why: string, cause?: unknown): Qu
   return new QuorateError("SESSION_LOST", GrpcStatus.aborted, message, { retryable: true, cause: cause ?? undefined });
 }
 
+export function keyReplaced(description: string): QuorateError {
+  return leaseLost(
+    description,
+    "its key was overwritten or deleted before the release, which happens if a lock has the name of a data key",
+  );
+}
+
 export function leaseClosed(description: string): QuorateError {
   return new QuorateError(
     "SESSION_CLOSED",

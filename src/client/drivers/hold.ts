@@ -1,5 +1,6 @@
 import { asContext } from "../../shared/arguments/context.ts";
 import type { CallOptions } from "../connection/store.ts";
+import { whileHeld } from "../coordination/hold.ts";
 import { dispose, HoldState } from "../coordination/hold-state.ts";
 import type { HeldLock } from "../coordination/interfaces.ts";
 import { clientClosed } from "../session/errors.ts";
@@ -22,6 +23,7 @@ export class BackendHold implements HeldLock {
   readonly lease: Pick<Lease, "heldUntil" | "ttlMs" | "lastError">;
   readonly #runtime: Runtime;
   readonly #state: HoldState;
+  readonly #acquisition: Granted["acquisition"];
 
   constructor(
     runtime: Runtime,
@@ -35,6 +37,7 @@ export class BackendHold implements HeldLock {
     this.fence = fence;
     this.lease = lease;
     this.#runtime = runtime;
+    this.#acquisition = acquisition;
     this.#state = new HoldState(this, {
       what: description,
       clock: runtime.clock,
@@ -63,6 +66,13 @@ export class BackendHold implements HeldLock {
         });
       },
     });
+  }
+
+  /** Like `whileHeld`, and also rejects for a loss that only the release reveals. */
+  static async run<T>(hold: BackendHold, use: (lock: HeldLock) => Promise<T>): Promise<T> {
+    const result = await whileHeld(hold, use);
+    await hold.#acquisition.assertHeldUntilRelease();
+    return result;
   }
 
   get held(): boolean {

@@ -3,7 +3,6 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
-import { whileHeld } from "../coordination/hold.ts";
 import { startAcquisition } from "../coordination/hold-state.ts";
 import type { DistributedLockOptions, HeldLock } from "../coordination/interfaces.ts";
 import { monitorOwnHolds, withPermits } from "../coordination/own-holds.ts";
@@ -75,14 +74,14 @@ export class BackendLock {
     is.callback(use, `${this.#settings.kind}.run`, "use");
     options = this.#checked("run", options);
     const assign = startAcquisition(options, this.#settings.kind);
-    return await whileHeld(assign(await this.#acquire(options)), use);
+    return await BackendHold.run(assign(await this.#acquire(options)), use);
   }
 
   #checked(method: string, options: CallOptions | undefined): AcquireOptions {
     return checkOptions(`${this.#settings.kind}.${method}`, options, this.#settings.spec);
   }
 
-  #acquire(options: AcquireOptions): Promise<HeldLock> {
+  #acquire(options: AcquireOptions): Promise<BackendHold> {
     const runtime = this.#runtime;
     const acquiring = runtime.call(this.#settings.description, options, async (ctx) => {
       const demand = this.#demand(options, options.timeoutMs !== 0);
@@ -104,7 +103,7 @@ export class BackendLock {
     return timeLockWait(this.#timed, monitorOwnHolds(runtime.clock, description, acquiring, permits));
   }
 
-  async #try(demand: Demand, ctx: OperationContext, activity?: Activity): Promise<HeldLock | null> {
+  async #try(demand: Demand, ctx: OperationContext, activity?: Activity): Promise<BackendHold | null> {
     const get = (): Promise<Granted | null> => contend(this.#runtime, this.#driver, demand, ctx, activity);
     if (this.#reentry === null) {
       const granted = await get();

@@ -11,7 +11,7 @@ import type { Context } from "./context.ts";
 import { lockKeys } from "./keys.ts";
 import { QueueEntry, type Resource } from "./queue-entry.ts";
 import { LOCK_CONTENDERS } from "./scripts/contenders.ts";
-import { ACQUIRE_LOCK, RELEASE_LOCK, RENEW_LOCK } from "./scripts/lock.ts";
+import { ACQUIRE_LOCK, HOLDS_LOCK, RELEASE_LOCK, RENEW_LOCK } from "./scripts/lock.ts";
 
 const MAX_BATCH_SIZE = 256;
 /**
@@ -34,7 +34,13 @@ export class Locks {
 
   driver(name: string): LockDriver {
     const { queue, lock } = lockKeys(this.#context.connection.keyPrefix, name);
-    const resource: Resource = { keys: [queue, lock], acquire: ACQUIRE_LOCK, renew: RENEW_LOCK, release: RELEASE_LOCK };
+    const resource: Resource = {
+      keys: [queue, lock],
+      acquire: ACQUIRE_LOCK,
+      renew: RENEW_LOCK,
+      release: RELEASE_LOCK,
+      holds: HOLDS_LOCK,
+    };
     return {
       claim: (request) => this.#claim(name, resource, request),
       contenders: () => readContenders(this.#context.connection, LOCK_CONTENDERS, resource.keys),
@@ -128,7 +134,11 @@ class Batch {
   join({ waiting }: ClaimRequest): Claim {
     const member: Member = { index: this.#size++, waiting, wake: null };
     this.#members.push(member);
-    return { acquire: (ctx) => this.#acquire(member, ctx), release: () => this.#leave(member) };
+    return {
+      acquire: (ctx) => this.#acquire(member, ctx),
+      release: () => this.#leave(member),
+      wasLost: async () => (await this.#entry?.wasLost()) === true,
+    };
   }
 
   async #acquire(member: Member, ctx: OperationContext): Promise<Grant | null> {

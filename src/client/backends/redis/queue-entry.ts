@@ -1,6 +1,6 @@
 /** Implements the client side of the wait queue in `scripts/queue.ts`. */
 import { logOf } from "../../../shared/arguments/warning.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
+import { nextIteration, nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
@@ -15,9 +15,15 @@ export interface Resource {
   readonly acquire: Script;
   readonly renew: Script;
   readonly release: Script;
+  /** Only a lock has it, because only its key can also be a key of the application. */
+  readonly holds?: Script;
 }
 
-type AcquireReply = string | null | readonly [fence: string, checkInMs: number] | readonly ["limit", stored: string];
+type AcquireReply =
+  | string
+  | null
+  | readonly [fence: string, checkInMs: number, neverExpires?: 1]
+  | readonly ["limit", stored: string, none?: never];
 
 /** One waiter or holder on the server. */
 export class QueueEntry implements Claim {
@@ -31,6 +37,13 @@ export class QueueEntry implements Claim {
   readonly #waiting: () => void;
   readonly #args: readonly string[];
   #mayBeStored = false;
+  #mayBeReleased = false;
+  /** Whether a release found that the entry was not the holder, and no earlier attempt can explain that. */
+  #wasNotHolder = false;
+  /** The latest attempt to release. It never rejects. */
+  #releasing: Promise<unknown> | null = null;
+  /** The next run of `holds`, until it is sent. */
+  #nextCheck: Promise<boolean> | null = null;
   /** When the last request that extended the entry's deadline was sent. */
   #renewedAt = 0;
   /** Set while `acquire` is waiting in the server's queue. */
@@ -59,7 +72,8 @@ export class QueueEntry implements Claim {
         const reply = await this.#send();
         if (reply === null) return null;
         if (typeof reply === "string") return this.#grant(reply, sentAt);
-        const [fence, detail] = reply;
+        const [fence, detail, neverExpires] = reply;
+        if (neverExpires === 1) this.#warnOfEndlessWait();
         if (typeof detail === "string") throw mismatch(this.#description, `${detail} permits`, `${this.#args.at(-1)}`);
         const checkAt = nodeClock.now() + Math.min(detail + 1, checkMs);
         const { group, waiter } = this.#joinGroup(BigInt(fence));
@@ -77,8 +91,48 @@ export class QueueEntry implements Claim {
     }
   }
 
-  async release(): Promise<void> {
-    if (this.#mayBeStored) await this.#context.connection.run(this.#resource.release, this.#resource.keys, [this.id]);
+  release(): Promise<void> {
+    const release = this.#release();
+    this.#releasing = release.catch(() => undefined);
+    return release;
+  }
+
+  /** Before the release, as when the lock has passed to the next member of a batch, it asks the server. */
+  async wasLost(): Promise<boolean> {
+    const { holds } = this.#resource;
+    if (holds === undefined) return false;
+    if (this.#releasing === null) {
+      this.#nextCheck ??= this.#check(holds);
+      return await this.#nextCheck;
+    }
+    return this.#wasNotHolder;
+  }
+
+  /** The callers of one event-loop iteration share a request. */
+  async #check(holds: Script): Promise<boolean> {
+    await nextIteration();
+    this.#nextCheck = null;
+    if (this.#releasing === null) {
+      const reply = await this.#context.connection.run(holds, this.#resource.keys, [this.id]).catch(() => null);
+      if (reply !== 0) return false;
+    }
+    // A release may have overtaken the check.
+    if (this.#releasing === null) return true;
+    await this.#releasing;
+    return this.#wasNotHolder;
+  }
+
+  async #release(): Promise<void> {
+    if (!this.#mayBeStored) return;
+    const isFirst = !this.#mayBeReleased;
+    this.#mayBeReleased = true;
+    try {
+      const reply = await this.#context.connection.run(this.#resource.release, this.#resource.keys, [this.id]);
+      if (isFirst) this.#wasNotHolder = reply === 0;
+    } catch (error) {
+      if (isFirst && hasCode(error, "UNAVAILABLE")) this.#mayBeReleased = false;
+      throw error;
+    }
   }
 
   async #send(): Promise<AcquireReply> {
@@ -93,6 +147,13 @@ export class QueueEntry implements Claim {
     } finally {
       this.pending = null;
     }
+  }
+
+  #warnOfEndlessWait(): void {
+    logOf(this.#context.clock).warnOnce(
+      `${this.#description} waits for the Redis key ${JSON.stringify(this.#resource.keys.at(-1))}, which never expires: if it holds data, give the lock another name; if its holder has crashed, delete it`,
+      "QUORATE_REDIS_NO_EXPIRY",
+    );
   }
 
   #joinGroup(fence: bigint): { readonly group: WaiterGroup; readonly waiter: Waiter } {

@@ -85,7 +85,7 @@ end
 
 /**
  * Acquires the lock or joins its queue. Keys: queue, lock. Arguments: those described in `queue.ts`, then the number of
- * fencing tokens to reserve.
+ * fencing tokens to reserve. A waiter's reply has a third element if the lock's key has no expiry.
  */
 export const ACQUIRE_LOCK: Script = script(`${FAST_PATHS}${HOLDER}${HAND_OVER}
 local ttl = tonumber(ARGV[2])
@@ -103,6 +103,7 @@ if ARGV[3] == 'try' then return nil end
 local left = call('PTTL', key)
 local reply = enqueue(now + ttl, 1, ARGV[4], ARGV[5], left < 0 and ttl or left)
 if first == id and string.sub(holder, 1, 8) ~= 'quorate:' then reply[2] = math.min(reply[2], ${NATIVE_POLL_MS}) end
+if left == -1 then reply[3] = 1 end
 return reply
 `);
 
@@ -112,6 +113,11 @@ return reply
  */
 export const RENEW_LOCK: Script = script(`${HOLDER}
 return holds() and redis.call('PEXPIRE', key, ARGV[2]) or 0
+`);
+
+/** Keys: queue, lock. Argument: ID. Returns 1 if the caller holds the lock. It writes nothing, so it needs no fsync. */
+export const HOLDS_LOCK: Script = script(`${HOLDER}
+return holds() and 1 or 0
 `);
 
 /** Renews several locks. Keys: the locks. Arguments: the TTL, then an ID for each key. Returns the IDs not renewed. */
