@@ -1,9 +1,8 @@
-/** The lock, counter and election workloads. All clients run in this process, each with its own connection. */
+/** The lock and election workloads. All clients run in this process, each with its own connection. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { setTimeout as delay } from "node:timers/promises";
-import { Redis } from "ioredis";
 import type { Quorate } from "../../src/index.ts";
 import type { ClusterUnderTest } from "../../test/support/cluster.ts";
 import { connectRedlock, LOCK_TTL_MS } from "../redlock.ts";
@@ -68,21 +67,6 @@ function redlocks(clients: number) {
   };
 }
 
-/** Sends `INCR`. The concurrent calls of one client share round trips. */
-function redisCounters(clients: number, callersEach: number) {
-  return async (setup: Setup): Promise<Callers> => {
-    const redis = await startRedis(setup);
-    const connected = times(clients, () => new Redis(redis.url, { enableAutoPipelining: callersEach > 1 }));
-    for (const client of connected) setup.resources.defer(() => client.disconnect());
-    const operations = connected.flatMap((client) => times(callersEach, () => () => client.incr(NAME)));
-    return { servers: [redis.process], operations };
-  };
-}
-
-function increments(counter: { add(amount: number): Promise<unknown> }, callers: number): Operation[] {
-  return times(callers, () => () => counter.add(1));
-}
-
 /** Measures the time from a leader's `resign()` until the waiting candidate is elected. Our client runs on both. */
 const leaderChange: Workload = {
   id: "election",
@@ -140,34 +124,6 @@ export const coordinationWorkloads: readonly Workload[] = [
     name: "Contended lock, 8 clients",
     peer: "redlock",
     ...rateOf(onMembers(3, 8, acquireAndRelease), redlocks(8)),
-  },
-  {
-    id: "counter",
-    name: "Counter, 8 clients",
-    peer: "ioredis",
-    ...rateOf(
-      onMembers(3, 8, (q) => increments(q.counter(NAME), 1)),
-      redisCounters(8, 1),
-    ),
-  },
-  {
-    id: "counter-per-writer",
-    name: "Counter with one key per writer, 8 clients",
-    peer: "ioredis",
-    target: 0.07,
-    ...rateOf(
-      onMembers(3, 8, (q) => increments(q.counter(NAME, { layout: "per-writer" }), 1)),
-      redisCounters(8, 1),
-    ),
-  },
-  {
-    id: "counter-high-rate",
-    name: "High-rate counter, 64 callers of one client",
-    peer: "ioredis",
-    ...rateOf(
-      onMembers(3, 1, (q) => increments(q.highRateCounter(NAME), 64)),
-      redisCounters(1, 64),
-    ),
   },
   leaderChange,
 ];

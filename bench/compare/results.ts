@@ -42,6 +42,7 @@ export function meetsTarget(result: Result): boolean {
 }
 
 const MAX_P99_RATIO = 1.35;
+const MAX_REQUESTS = 1.2;
 
 function missesOf(result: Result): string[] {
   const { workload, ours, theirs } = result;
@@ -51,6 +52,7 @@ function missesOf(result: Result): string[] {
   return [
     ...(meetsTarget(result) ? [] : ["missed"]),
     ...(hasTailTarget && isTailSlower ? ["p99 missed"] : []),
+    ...((medianOf(ours, "requests") ?? 0) > MAX_REQUESTS ? ["too many requests"] : []),
     ...((medianOf(ours, "growthPercent") ?? 0) > MAX_LEVEL_GROWTH_PERCENT ? ["not level"] : []),
   ];
 }
@@ -95,7 +97,9 @@ function valueCells(result: Result): string[] {
     const [value, growth] = [medianOf(runs, "value"), medianOf(runs, "growthPercent")];
     if (value === undefined) return "";
     const trend = growth === undefined ? "" : ` (${growth < 0 ? "" : "+"}${growth.toFixed(1)}% in the last quarter)`;
-    return `${formatNumber(value)}${workload.unit === "/s" ? "" : " "}${workload.unit}${trend}`;
+    const requests = medianOf(runs, "requests");
+    const cost = requests === undefined ? "" : ` (${requests.toFixed(2)} requests each)`;
+    return `${formatNumber(value)}${workload.unit === "/s" ? "" : " "}${workload.unit}${trend}${cost}`;
   };
   return [workload.name, format(ours), format(theirs), withInterval(ratios(result)), `${theirs.length || ""}`];
 }

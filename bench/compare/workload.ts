@@ -7,7 +7,7 @@ export interface Workload {
   readonly id: string;
   readonly name: string;
   /** The system that Quorate is compared with, if any. */
-  readonly peer?: "etcd" | "BullMQ" | "redlock" | "ioredis" | "Raft" | "100,000 keys";
+  readonly peer?: "etcd" | "BullMQ" | "redlock" | "ioredis" | "puts" | "UPDATE" | "Raft" | "100,000 keys";
   /** More is better for `/s`, and less is better for the others. */
   readonly unit: "/s" | "ms" | "µs" | "MiB";
   /** The bound on the ratio to the peer. For `MiB`, the bound on the value itself. */
@@ -60,6 +60,8 @@ export interface Run {
   /** CPU time per operation, of all server processes together and of the clients. */
   readonly serverUs?: number;
   readonly clientUs?: number;
+  /** The requests per operation, if the workload counts them. */
+  readonly requests?: number;
   /** How much the value grew towards the end of the run, for a value that must level off. */
   readonly growthPercent?: number;
 }

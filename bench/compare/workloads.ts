@@ -1,5 +1,6 @@
 /** All rows of the comparison, in the order in which they run. */
 import { coordinationWorkloads } from "./coordination.ts";
+import { counterWorkloads } from "./counters.ts";
 import { failoverWorkloads } from "./failover.ts";
 import { idleWorkloads } from "./idle.ts";
 import { keyValueWorkloads } from "./key-value.ts";
@@ -11,6 +12,7 @@ const workloads: readonly Workload[] = [
   ...failoverWorkloads,
   ...keyValueWorkloads,
   ...coordinationWorkloads,
+  ...counterWorkloads,
   ...queueWorkloads,
   ...memoryWorkloads,
   ...idleWorkloads,
