@@ -40,12 +40,13 @@ for (const engine of ["raft", "paxos", "zab"]) {
       return value > 100n && value;
     });
     console.log(`  lost a response: ${acknowledged} increments acknowledged, but the counter is ${applied}`);
-    checkEqual("increments that were applied but not acknowledged", applied - acknowledged, 1n);
+    // The four writers share a client, so their increments share a request.
+    checkEqual("increments that were applied but not acknowledged", applied - acknowledged, 4n);
     await kill(leader.process);
     network.heal();
-    console.log("  killed the leader while that increment's outcome was unknown");
+    console.log("  killed the leader while their outcome was unknown");
   };
-  // Every increment writes a key under this prefix, from which the client can learn that it was applied.
+  // Every request writes a key under this prefix, from which the client can learn that it was applied.
   network.loseResponsesAfter("counter/visits//writer/");
   await Promise.all([write(), write(), write(), write(), fail()]);
   const total = await stored();

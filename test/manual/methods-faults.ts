@@ -26,7 +26,7 @@ export const FAULTS: readonly Fault[] = [
   fault(
     "consensus",
     "add-retried-blindly",
-    /^the counter: got 201, expected 200$/,
+    /^the counter: got 204, expected 200$/,
     "client/session/exactly-once-writer.ts",
     "if (this.#isOwnMarker(kv, marker, before)) return kv.modRevision;",
     "",

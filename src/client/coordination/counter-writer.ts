@@ -9,6 +9,7 @@
  * overwrites its part with the next.
  */
 
+import { hasCode, QuorateError } from "../../errors.ts";
 import type { ByteString, KeyValue, RangeRequest, ResponseOp } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import type { ReadOptions } from "../connection/store.ts";
@@ -58,8 +59,17 @@ export class CounterWriter {
   }
 
   /** Applies an update and returns the value just before it. */
-  update(update: CounterUpdate, ctx: OperationContext, layout: LayoutChoice): Promise<bigint> {
-    return this.#batcher.update(update, ctx, layout);
+  async update(update: CounterUpdate, ctx: OperationContext, layout: LayoutChoice): Promise<bigint> {
+    try {
+      return await this.#batcher.update(update, ctx, layout);
+    } catch (error) {
+      // The requests belong to the batch, so a caller's own timeout does not know why they failed.
+      const { state } = this.#source.store;
+      if (!hasCode(error, "TIMEOUT") || state.is !== "connecting" || state.error === null) throw error;
+      const { code, status, message } = error as QuorateError;
+      const options = { cause: state.error, retryable: true };
+      throw new QuorateError(code, status, `${message} (last failure: ${state.error.message})`, options);
+    }
   }
 
   async #apply(batch: CounterBatch): Promise<bigint> {

@@ -130,6 +130,14 @@ test("outageTimeoutMs ends a first call", async (t) => {
   expect(/^(TIMEOUT.*outageTimeoutMs|OUTCOME_UNKNOWN)/);
 });
 
+test("a counter's timeout names the last failure", async (t) => {
+  const { cluster, rows, stop } = await setUp(t, { counter: WRITES.counter });
+  await stop();
+  const timed = start(rows, { timeoutMs: 8_000 });
+  await cluster.advance(8_100);
+  timed(/^TIMEOUT.*last failure.*ECONNREFUSED/);
+});
+
 test("a timeout names the last failure, and an acquisition without a limit does not wait", async (t) => {
   const { cluster, rows, stop } = await setUp(t, ACQUISITIONS);
   await stop();
