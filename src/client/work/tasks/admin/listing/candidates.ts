@@ -113,7 +113,8 @@ export async function* candidates(typeContext: TaskTypeContext, search: Search, 
   if (labelled !== undefined) {
     for await (const page of scanRange(store, labelled.range, { keysOnly: true }, nextRead)) {
       startRevision ??= page.revision;
-      yield inOrder(createdBy(page.kvs, startRevision).map(({ key }) => key.slice(key.lastIndexOf("/") + 1)));
+      const listed = await Promise.all(createdBy(page.kvs, startRevision).map(async (kv) => await labelled.taskOf(kv)));
+      yield listed.filter((task) => task !== null);
     }
     return;
   }

@@ -4,7 +4,7 @@ import { readNamed } from "../../../../kv/multi-read.ts";
 import { getOp } from "../../../../kv/requests.ts";
 import type { NextRead } from "../../../../kv/value-scan.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import type { Search } from "./filter.ts";
+import { isUnfinished, type Search } from "./filter.ts";
 import { indexSource, type Source } from "./sources.ts";
 
 const FIRST_COUNT = 32;
@@ -17,13 +17,17 @@ const GROWTH = 16;
  */
 export async function labelSource(
   { store, keys }: TaskTypeContext,
-  { labels, prefix }: Search,
+  { labels, prefix, states }: Search,
   nextRead: NextRead,
   lastKey: ByteString = "",
 ): Promise<Source | undefined> {
-  const sources = Object.entries(labels ?? {}).map(([name, value]) =>
-    indexSource(keys.labelled(name, value), encodeURIComponent(prefix)),
-  );
+  const sources = Object.entries(labels ?? {}).map(([name, value]): Source => {
+    const source = indexSource(keys.labelled(name, value), encodeURIComponent(prefix));
+    // Only the entry of a finished task has a lease.
+    return states.every(isUnfinished)
+      ? { ...source, taskOf: (kv) => (kv.lease === 0n ? source.taskOf(kv) : null) }
+      : source;
+  });
   const earlier = sources.find((source) => lastKey.startsWith(source.prefix));
   if (earlier !== undefined || sources.length < 2) return earlier ?? sources[0];
   for (let maxCount = FIRST_COUNT; ; maxCount *= GROWTH) {

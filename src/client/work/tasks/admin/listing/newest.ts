@@ -196,7 +196,7 @@ async function taskOf(
   nextRead: NextRead,
 ): Promise<ListedTask | null> {
   const { source, kv, tie } = candidate;
-  if (source.keyedBy === "task") return { id: textOfPart(tie) };
+  if (source.keyedBy === "task" && !source.keysOnly) return { id: textOfPart(tie) };
   const [whole] = source.keysOnly ? [kv] : (await store.range(rangeRequest(kv.key), nextRead())).kvs;
   return whole === undefined ? null : await source.taskOf(whole);
 }
