@@ -312,7 +312,13 @@ export type { TaskPage, TaskPageOptions } from "./client/work/tasks/admin/listin
 export type { TaskPageEntry } from "./client/work/tasks/admin/listing/page-details.ts";
 export type { RunnableTasks } from "./client/work/tasks/admin/listing/runnable.ts";
 export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/admin/listing/status.ts";
-export type { PendingMessage, TaskRewind, TaskStep, TaskTimeline } from "./client/work/tasks/admin/listing/timeline.ts";
+export type {
+  PendingMessage,
+  TaskGroupStatus,
+  TaskRewind,
+  TaskStep,
+  TaskTimeline,
+} from "./client/work/tasks/admin/listing/timeline.ts";
 export type {
   TaskMessageOptions,
   TaskMessageSent,
@@ -331,6 +337,7 @@ export type {
 } from "./client/work/tasks/bulk-changes.ts";
 export type { TaskStage, TaskState } from "./client/work/tasks/format/stage.ts";
 export type { OutputSource } from "./client/work/tasks/format/steps/output-format.ts";
+export type { GroupCounts } from "./client/work/tasks/format/task/group-format.ts";
 export type { TaskLabels } from "./client/work/tasks/format/task/labels.ts";
 export type { TaskLog, TaskLogLine } from "./client/work/tasks/format/task/log-format.ts";
 export type { TaskMessages } from "./client/work/tasks/format/task/message-types.ts";
@@ -343,6 +350,7 @@ export type {
 } from "./client/work/tasks/format/task/record.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/format/task/task-error.ts";
 export type { TaskInfo } from "./client/work/tasks/format/task/task-info.ts";
+export { type GroupListOptions, type GroupRetryOptions, TaskGroupHandle } from "./client/work/tasks/group-handle.ts";
 export { TaskHandle } from "./client/work/tasks/handle.ts";
 export type { KeyLimitChanges } from "./client/work/tasks/limits/set-limits.ts";
 export { isRequestError, type TaskRequestError } from "./client/work/tasks/request-error.ts";
@@ -350,10 +358,12 @@ export type { ChildOptions, ChildTaskType, TaskReceiveOptions } from "./client/w
 export type { TaskStepFailed } from "./client/work/tasks/run/failure-event.ts";
 export type {
   ChildHandle,
+  GroupItem,
   RaceResult,
   RunningStep,
   RunningTask,
   RunningTaskHandler,
+  TaskGroup,
   TaskRequest,
   TaskStepOptions,
 } from "./client/work/tasks/run/workflow-context.ts";

@@ -7,6 +7,7 @@ import type {
   ChildHandle,
   RunningStep,
   RunningTask,
+  TaskGroup,
   TaskRequest,
   TaskStepOptions,
 } from "../../client/work/tasks/run/workflow-context.ts";
@@ -16,20 +17,21 @@ import * as is from "../../shared/arguments/rules.ts";
 
 /** The members to replace in `mockTask`. A method whose result type the handler chooses may resolve to any value. */
 export interface MockTaskOptions<State = unknown>
-  extends Partial<Omit<RunningTask<State>, "step" | "receive" | "receiveRequest" | "call" | "spawn">> {
+  extends Partial<Omit<RunningTask<State>, "step" | "receive" | "receiveRequest" | "call" | "spawn" | "group">> {
   step?(this: void, name: string, run: (step: RunningStep) => unknown, options?: TaskStepOptions): Promise<unknown>;
   receive?(this: void, name: string, options?: TaskReceiveOptions): Promise<unknown>;
   receiveRequest?(this: void, name: string, options?: TaskReceiveOptions): Promise<TaskRequest | null>;
   call?(this: void, ...args: Parameters<RunningTask["call"]>): Promise<unknown>;
   spawn?(this: void, ...args: Parameters<RunningTask["spawn"]>): Promise<ChildHandle<unknown>>;
+  group?(this: void, ...args: Parameters<RunningTask["group"]>): TaskGroup<unknown>;
 }
 
 /**
  * Returns a task's context with every member of this version, and with `members` in place of the defaults.
  *
  * A step runs its function once, and passes its effects, outputs and log lines to the task's methods. `sleep` returns at
- * once, `patched` is true, `hasStep` is false, and `checkpoint` sets `state`. `receive`, `receiveRequest`, `call`, `spawn`
- * and `continueWith` reject unless you replace them. The other writes do nothing.
+ * once, `patched` is true, `hasStep` is false, and `checkpoint` sets `state`. `receive`, `receiveRequest`, `call`, `spawn`,
+ * `continueWith` and the methods of a `group` reject unless you replace them. The other writes do nothing.
  * @throws QuorateError `INVALID_ARGUMENT` for an unknown member
  * @example
  * ```ts
@@ -66,6 +68,7 @@ export function mockTask<State = unknown, Messages extends TaskMessages = TaskMe
     receiveRequest: withoutDefault("receiveRequest"),
     call: withoutDefault("call"),
     spawn: withoutDefault("spawn"),
+    group: () => ({ add: withoutDefault("group"), settled: withoutDefault("group") }),
     continueWith: withoutDefault("continueWith"),
   };
   Object.defineProperty(task, TASK_INFO, { get: () => task.info() });

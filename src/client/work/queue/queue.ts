@@ -329,6 +329,11 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return this.#sender.sendBulk(messages, call);
   }
 
+  /** @internal See `Sender.sendTogether`. */
+  sendTogether(messages: Iterable<BulkMessage>, extraOps: (count: number) => ExtraOps): Promise<number> {
+    return this.#sender.sendTogether(messages, extraOps);
+  }
+
   /** @internal */
   get registry(): Registry {
     return { sessions: this.#sessions, layout: this.layout };

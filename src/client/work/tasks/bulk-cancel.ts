@@ -28,6 +28,7 @@ import {
   specFor,
 } from "./bulk-changes.ts";
 import type { StoredTask, TaskState } from "./format/stage.ts";
+import { memberOf } from "./format/task/group-format.ts";
 import type { TaskReference } from "./format/task/record.ts";
 import { ifOnlyBackingOff } from "./store/steps/backoff-marker.ts";
 import { TASKS_PER_CHANGE } from "./store/stored-task.ts";
@@ -245,6 +246,6 @@ export class BulkCancellation {
   }
 }
 
-function isChild({ record }: StoredTask): boolean {
-  return record.state === "open" && record.parent !== undefined;
+function isChild({ id, record }: StoredTask): boolean {
+  return record.state === "open" && (record.parent ?? memberOf(id)) !== undefined;
 }

@@ -3,7 +3,7 @@
 import { badValue, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
-import { OperationContext } from "../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import { BULK, type BulkOptions, batchesOf, oneOrMore } from "../storage/bulk.ts";
 import { removal } from "./admin/changes/remove.ts";
@@ -106,12 +106,19 @@ async function removeSelected(typeContext: TaskTypeContext, checked: Checked): P
   let [examined, removed] = [0, 0];
   const apply = async (ids: readonly string[]): Promise<void> => {
     const selected = new Set<string>();
-    const change: TaskChange = async (found) => {
-      const task = await select(found);
-      if (task !== null) selected.add(task.id);
-      return task && (await removal(typeContext, task, ctx));
+    const remove = (isStoreFull: boolean): ReturnType<typeof changeTasks> => {
+      const change: TaskChange = async (found) => {
+        const task = await select(found);
+        if (task !== null) selected.add(task.id);
+        return task && (await removal(typeContext, task, ctx, isStoreFull));
+      };
+      return changeTasks(typeContext, ids, change, ctx);
     };
-    removed += (await changeTasks(typeContext, ids, change, ctx)).changed;
+    const { changed } = await remove(false).catch((error: unknown) => {
+      if (!hasCode(error, "NO_SPACE")) throw error;
+      return remove(true);
+    });
+    removed += changed;
     if (kvs.length > 0) await removeMessagesTo(typeContext, [...selected], header.revision, ctx);
     onProgress?.({ examined, matched: removed });
   };

@@ -38,9 +38,11 @@ import { decodeRecord } from "./format/task/format.ts";
 import type { TaskLog } from "./format/task/log-format.ts";
 import type { AnyName, MessageArguments, MessageName, TaskMessages } from "./format/task/message-types.ts";
 import { decodeValue, type TaskRecord, type TaskReference } from "./format/task/record.ts";
+import { TaskGroupHandle } from "./group-handle.ts";
 import { sendRequest } from "./request.ts";
 import { readHistory } from "./store/history.ts";
 import { readResult } from "./store/outcome.ts";
+import { readGroups } from "./store/steps/groups.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 
 const STATUS = { ...is.READ, details: is.boolean };
@@ -130,6 +132,18 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
     using ctx = new OperationContext(this.#typeContext.store.clock, checkOptions("task.step", options, is.CALL));
     const found = await this.#orFromInbox(ctx, () => lookUpStep(this.#typeContext, this.id, step, ctx));
     return found as TaskStep<Stored<T>> | undefined;
+  }
+
+  /** Returns a handle to the group that the handler has, or will have, from `task.group(name, type)`. */
+  group(name: string): TaskGroupHandle {
+    stepName(name, "task.group", "name");
+    return new TaskGroupHandle(this.#typeContext, this.id, name, (ctx) =>
+      this.#orFromInbox(ctx, async () => {
+        const groups = await readGroups(this.#typeContext, this.id, ctx);
+        if (groups === null) throw taskUnknown(this.id);
+        return groups;
+      }),
+    );
   }
 
   /**

@@ -15,6 +15,7 @@ import { clusterContext } from "../../session/cluster-context.ts";
 import type { Destination } from "../../telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import type { Queue } from "../queue/queue.ts";
+import type { BulkMessage } from "../queue/send/bulk-send.ts";
 import type { Claim } from "../queue/store/claim.ts";
 import type { ExtraOps, MessageLocation } from "../queue/store/new-message.ts";
 import type { OwnerSendOptions } from "../queue/store/send-options.ts";
@@ -32,6 +33,7 @@ import { isEmpty } from "./format/task/labels.ts";
 import type { TaskMessages } from "./format/task/message-types.ts";
 import type { ChildOrigin, Job } from "./format/task/record.ts";
 import { TaskHandle } from "./handle.ts";
+import type { JointTask } from "./run/steps/children.ts";
 import type { DirectWait } from "./store/direct-waits.ts";
 import {
   type AnyTaskOptions,
@@ -153,6 +155,35 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     const { duplicate } = await this.#submit(stored, options, extraOps, origin);
     void this.settingsCheck?.afterSubmit();
     return !duplicate;
+  }
+
+  /** See `ChildType`. */
+  checkStored(call: string, input: unknown, options: SubmitOptions): Promise<void> | undefined {
+    if (this.#options.schema === undefined) return this.checkKeys(options, {});
+    return this.#validate(call, input).then(() => this.checkKeys(options, {}));
+  }
+
+  /** See `ChildType`. Like children, these tasks ignore `maxLength`. */
+  async submitTogether(tasks: readonly JointTask[], extraOps: (count: number) => ExtraOps): Promise<number> {
+    const typeContext = this.#typeContext;
+    await typeContext.settings.markEncrypted(typeContext.codec.cipher.encryption);
+    const count = await this.#queue.sendTogether(this.#messagesOf(tasks), extraOps);
+    void this.settingsCheck?.afterSubmit();
+    return count;
+  }
+
+  *#messagesOf(tasks: readonly JointTask[]): Generator<BulkMessage> {
+    const typeContext = this.#typeContext;
+    for (const { id, input, options, write } of tasks) {
+      const { dueMs } = options;
+      const job = jobOf(id, input, options, this.#options);
+      const submitting = { task: absentTask(typeContext, id, false), extraOps: { success: [write] } };
+      yield {
+        payload: encodeWith(JOB, job),
+        options: { ...sendOptions(typeContext, job, options), ...(dueMs !== undefined && { dueMs }) },
+        extraOps: (location) => taskWrites(typeContext, job, options, location, submitting),
+      };
+    }
   }
 
   async submitAll(

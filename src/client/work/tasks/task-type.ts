@@ -232,6 +232,8 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
     return {
       typeContext: this.#typeContext,
       submit: (input, options, origin, extraOps) => this.#submitter.submitChild(input as In, options, origin, extraOps),
+      checkStored: (call, input, options) => this.#submitter.checkStored(call, input, options),
+      submitTogether: (tasks, extraOps) => this.#submitter.submitTogether(tasks, extraOps),
     };
   }
 

@@ -23,7 +23,7 @@ import { clusterContext } from "../../../session/cluster-context.ts";
 import { isRefusal } from "../../../session/errors.ts";
 import type { Session, SessionSource } from "../../../session/session.ts";
 import { TtlLeases } from "../../../session/ttl-leases.ts";
-import { MAX_OPS_PER_WRITE, TxnBatcher, type WriteResult } from "../../../session/txn-batcher.ts";
+import { type BatchedWrite, MAX_OPS_PER_WRITE, TxnBatcher, type WriteResult } from "../../../session/txn-batcher.ts";
 import { type Chunks, isChunked, putChunks, splitPayload } from "../../storage/chunks.ts";
 import { rejectDebounceInTransaction } from "../../storage/debounce.ts";
 import type { ReadyMessage } from "../eager/handoff-op.ts";
@@ -41,6 +41,7 @@ import {
 import { checkedPriority, type OwnerSendOptions, type SendOptions, waitsForCapacity } from "../store/send-options.ts";
 import { areSmall, type BulkMessage, bulkWriteOf } from "./bulk-send.ts";
 import { Capacity } from "./capacity.ts";
+import { JointSend } from "./joint-send.ts";
 import type { SendState, Writer } from "./send-state.ts";
 
 /** The result of sending a message. */
@@ -153,20 +154,57 @@ export class Sender {
     try {
       const batcher = this.#batcherFor(await this.#sessionFor(messages[0]?.options.isPlaintext, ctx));
       const at = store.clock.wallClock();
-      const writes = messages.map(({ payload, options, extraOps }) => {
-        const chosen = this.#choosePartition(options.affinity ?? null);
-        const partition = options.isHidden === true ? hiddenPartition(chosen) : chosen;
-        const location = { partition, priority: checkedPriority(options), messageId: this.#orderedIds.next() };
-        const message = newMessage(location, payload, 0, options, at);
-        const guard = options.isPlaintext ? this.#plaintextGuard : undefined;
-        return bulkWriteOf(store, this.#layout, message, extraOps(message.location), guard);
-      });
+      const writes = messages.map((message) => this.#bulkWriteOf(message, at));
       ctx.throwIfDone();
       this.#writer.endsWithEagerStart = false;
       return (await allFinished(writes.map((write) => batcher.add(write, ctx)))).map(({ succeeded }) => succeeded);
     } finally {
       this.#writer.sending -= messages.length;
     }
+  }
+
+  /**
+   * Sends as many of the first messages as fit in one atomic write, whatever `maxLength` is. They have no comparisons of
+   * their own. Returns their number, or 0 if a comparison of `extraOps` failed.
+   */
+  async sendTogether(messages: Iterable<BulkMessage>, extraOps: (count: number) => ExtraOps): Promise<number> {
+    const { store } = this.#sessions;
+    using ctx = clusterContext(store);
+    const joint = new JointSend();
+    let isPlaintext: boolean | undefined;
+    for (const message of messages) {
+      if (isChunked(message.payload) && joint.count === 0) return await this.#sendAlone(message, extraOps(1), ctx);
+      if (isChunked(message.payload) || !joint.add(this.#bulkWriteOf(message, store.clock.wallClock()))) break;
+      isPlaintext ||= message.options.isPlaintext;
+    }
+    const { compare = [], success } = extraOps(joint.count);
+    const request = { compare, success: [...joint.operations, ...success], failure: [] };
+    const write = { request, wakeKeys: joint.wakeKeys, guard: isPlaintext ? this.#plaintextGuard : undefined };
+    this.#writer.sending += 1;
+    try {
+      const batcher = this.#batcherFor(await this.#sessionFor(isPlaintext, ctx));
+      this.#writer.endsWithEagerStart = false;
+      return (await batcher.add(write, ctx)).succeeded ? joint.count : 0;
+    } finally {
+      this.#writer.sending -= 1;
+    }
+  }
+
+  async #sendAlone(message: BulkMessage, { compare = [], success }: ExtraOps, ctx: OperationContext): Promise<number> {
+    const extraOps = (location: MessageLocation): ExtraOps => {
+      const own = message.extraOps(location);
+      return { ...own, compare, success: [...own.success, ...success] };
+    };
+    return (await this.send(message.payload, message.options, ctx, extraOps, true)).duplicate ? 0 : 1;
+  }
+
+  #bulkWriteOf({ payload, options, extraOps }: BulkMessage, at: number): BatchedWrite {
+    const chosen = this.#choosePartition(options.affinity ?? null);
+    const partition = options.isHidden === true ? hiddenPartition(chosen) : chosen;
+    const location = { partition, priority: checkedPriority(options), messageId: this.#orderedIds.next() };
+    const message = newMessage(location, payload, 0, options, at);
+    const guard = options.isPlaintext ? this.#plaintextGuard : undefined;
+    return bulkWriteOf(this.#sessions.store, this.#layout, message, extraOps(message.location), guard);
   }
 
   /**

@@ -108,6 +108,6 @@ export function moveOutcomes(
   return { compare, success, wakeKeys: [] };
 }
 
-export function keysOf({ type }: TaskReference): TaskKeys {
+export function keysOf({ type }: Pick<TaskReference, "type">): TaskKeys {
   return new TaskKeys(namePrefix("task", type));
 }

@@ -17,11 +17,12 @@ import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { decodeLenient, encodeStored } from "../../queue/store/envelope.ts";
 import { CHUNK_BYTES } from "../../storage/chunks.ts";
 import { childOutcome, reportWrites } from "./child-outcome.ts";
-import type { Finishing, Unreadable, Writes } from "./events.ts";
+import type { Finishing, Removal, Unreadable, Writes } from "./events.ts";
 import type { KeySpace, OptionalKey, Task } from "./stage.ts";
 import { discardOps } from "./steps/step-archive.ts";
 import type { ChildOutcome } from "./steps/step-format.ts";
 import { decodeHistory, encodeFinished, encodeHistory, knownHistory } from "./task/format.ts";
+import { recountOps } from "./task/group-format.ts";
 import { encodeLimitKey } from "./task/keys.ts";
 import { indexOps, type TaskLabels } from "./task/labels.ts";
 import { generationOf, notStoredOf, splitValue } from "./task/large-value.ts";
@@ -78,7 +79,7 @@ export function deleteOutcome({ keys }: KeySpace, { id, history }: Task, record:
   return ops;
 }
 
-export function remove(space: KeySpace, task: Task, parent: TaskReference | undefined, now: number): Writes | null {
+export function remove(space: KeySpace, task: Task, { parent, isUncounted }: Removal, now: number): Writes | null {
   const { keys } = space;
   const { id, record } = task;
   if (record === null) return null;
@@ -91,6 +92,7 @@ export function remove(space: KeySpace, task: Task, parent: TaskReference | unde
     success.push(deletePrefixOp(keys.outcomeCopies(id)));
   if (record.state === "open") {
     const { commit } = reportWrites(parent, id, () => ({ ...childOutcome(id, null, now), isReplaceable: true }));
+    if (isUncounted !== true) success.push(...recountOps(keys, id, "cancelled"));
     return { success: [...success, ...deleteUnfinished(space, task, record), ...commit] };
   }
   // A legacy task can still have these after its end.
@@ -117,6 +119,7 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
   const history = retained(whole, record.state === "failed", open.messageId, putInput);
   const success = deleteUnfinished(space, task, open);
   success.push(...indexOps(keys, id, labels, undefined, lease));
+  success.push(...recountOps(keys, id, record.state, event.history.run !== undefined));
   // A failed task keeps them for a retry.
   if (record.state !== "failed" && history.after?.length) success.push(deletePrefixOp(keys.outcomeCopies(id)));
   const inline = record.state === "done" ? encodeFinished({ ...record, history }) : null;

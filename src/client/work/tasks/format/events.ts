@@ -96,6 +96,14 @@ export interface Unreadable extends Omit<Finishing, "type"> {
   readonly type: "unreadable";
 }
 
+export interface Removal {
+  readonly type: "remove";
+  /** It is told that its child no longer exists. */
+  readonly parent?: TaskReference | undefined;
+  /** Leaves the count of a group's member to the workers, because a full store refuses that write. */
+  readonly isUncounted?: boolean;
+}
+
 export type TaskEvent =
   | Submission
   /** Precedes a submission, which cannot be repeated if a lease has expired. */
@@ -133,8 +141,7 @@ export type TaskEvent =
   | { readonly type: "wakeForCleanup" }
   | Finishing
   | Unreadable
-  /** `parent` is told that its child no longer exists. */
-  | { readonly type: "remove"; readonly parent?: TaskReference | undefined };
+  | Removal;
 
 /** The conditions and writes of a transition. */
 export interface Change {

@@ -39,6 +39,7 @@ import {
   storedPartition,
   withFields,
 } from "./task/format.ts";
+import { recountOps } from "./task/group-format.ts";
 import { encodeLimitKey } from "./task/keys.ts";
 import { indexOps } from "./task/labels.ts";
 import { generationOf, splitValue } from "./task/large-value.ts";
@@ -100,7 +101,7 @@ function writesOf(space: KeySpace, task: Task, event: TaskEvent, now: number): W
   const { id, record, message } = task;
   if (event.type === "submit") return submit(space, task, event, now);
   if (event.type === "setDeadline") return { success: deadlineOps(space, id, event.deadline) };
-  if (event.type === "remove") return remove(space, task, event.parent, now);
+  if (event.type === "remove") return remove(space, task, event, now);
   if (record?.state !== "open") return null;
   if (event.type === "finish") return finish(space, task, record, event, now);
   if (event.type === "unreadable") return unreadable(space, task, record, event, now);
@@ -128,6 +129,7 @@ function submit(space: KeySpace, task: Task, event: Submission, now: number): Wr
     target = nextTarget(space, location, now);
   }
   if (record === null) return { success, ...target };
+  if (record.state === "failed") success.push(...recountOps(keys, id, "open"));
   // A transaction cannot both delete and put a key.
   const rewritten = [target.messageKey, ...success.map((op) => op.type === "put" && op.request.key)];
   const earlier = record.state === "open" ? deleteUnfinished(space, task, record) : deleteOutcome(space, task, record);

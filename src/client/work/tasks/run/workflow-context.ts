@@ -3,6 +3,7 @@
 import type { Stored } from "../../../codec/stored.ts";
 import type { Encoded } from "../../../kv/codec.ts";
 import type { HandlerRetry } from "../../handlers/handler-retry.ts";
+import type { GroupCounts } from "../format/task/group-format.ts";
 import type {
   AnyName,
   MessageArguments,
@@ -86,6 +87,31 @@ export interface ChildHandle<Out, Messages extends TaskMessages = TaskMessages> 
   ): Promise<void>;
   /** Cancels the child, unless it has finished. */
   cancel(this: void): Promise<void>;
+}
+
+/** A member to add: its input, and the options of a child. */
+export interface GroupItem<In> extends ChildOptions {
+  readonly input: In;
+}
+
+/** Any number of tasks of one type, which a handler adds and waits for together. Its methods can be destructured. */
+export interface TaskGroup<In> {
+  /**
+   * Submits each item that `read` returns exactly once, and returns their number. It is one step, and `read` is its
+   * function. `read` returns up to 10,000 items and 14 MiB. If one is invalid, none is submitted.
+   * @throws what `read` throws; QuorateError `INVALID_ARGUMENT` for an invalid item
+   */
+  add(
+    this: void,
+    name: string,
+    read: (step: RunningStep) => readonly GroupItem<In>[] | PromiseLike<readonly GroupItem<In>[]>,
+    options?: TaskStepOptions,
+  ): Promise<number>;
+  /**
+   * Waits until no member is unfinished, without occupying the worker, and returns the counts of all members so far.
+   * It does not throw if some have failed. Await each `add` first. More can be added afterwards.
+   */
+  settled(this: void): Promise<GroupCounts>;
 }
 
 /** The name and the value of the member that has won a race. */
@@ -204,6 +230,12 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
     input: NoInfer<In>,
     options?: ChildOptions,
   ): Promise<ChildHandle<Out, ChildMessages>>;
+  /**
+   * Returns the task's group of this name, for a job with any number of tasks of one type. The members inherit the task's
+   * labels, and are cancelled with it. The group outlasts `continueWith`. A task has up to 100 groups.
+   * @param name up to 64 bytes
+   */
+  group<In>(this: void, name: string, type: ChildTaskType<In, unknown>): TaskGroup<In>;
   /**
    * Registers a step that runs if the task is cancelled, even while it is suspended. Call it before the step that it
    * undoes. A worker replays the handler and then runs these steps in reverse order, by default with the attempts of any

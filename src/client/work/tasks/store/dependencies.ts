@@ -177,7 +177,7 @@ async function storedOutcome(
     type,
     id,
     state: "done",
-    stored: await readResult(store, keysOf({ type, id }), id, record, ctx.callOptions()),
+    stored: await readResult(store, keysOf({ type }), id, record, ctx.callOptions()),
   };
 }
 

@@ -15,6 +15,8 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 import { ControlWatch } from "./services/control-watch.ts";
 import { startSweeping } from "./services/copy-sweeper.ts";
 import { DependencyResolver } from "./services/dependency-resolver.ts";
+import { GroupSweeper } from "./services/group-sweeper.ts";
+import { GroupWaits } from "./services/group-waits.ts";
 import { PeerCheck } from "./services/peer-check.ts";
 import type { Resumer } from "./services/resumer.ts";
 import { sendingWorker } from "./services/sending-worker.ts";
@@ -64,6 +66,8 @@ function servicesOf(parts: TaskWorkerParts, host: ServiceHost, watch: ControlWat
     startSweeping(typeContext, fleet),
     startLabelSweeping(typeContext, fleet),
     host.resumer,
+    new GroupWaits(typeContext, fleet),
+    new GroupSweeper(typeContext, fleet),
     runnerNotices(typeContext, host.runner),
     overrides,
     limiter,
@@ -91,6 +95,7 @@ function runnerNotices({ keys }: TaskTypeContext, runner: TaskRunner): Service {
     section: "notices",
     onEvent(signal, kv, exists): void {
       if (signal.type === "notice" && exists) runner.onNotice(signal.id, kv.key === keys.interruption(signal.id));
+      if (signal.type === "groupStop") runner.stoppedGroups[exists ? "add" : "delete"](signal.group);
       if (signal.type !== "cancellation") return;
       if (exists) cancelled.add(signal.id);
       else cancelled.delete(signal.id);
@@ -99,6 +104,7 @@ function runnerNotices({ keys }: TaskTypeContext, runner: TaskRunner): Service {
     reset(): void {
       for (const id of cancelled) runner.onCancellation(id, null);
       cancelled.clear();
+      runner.stoppedGroups.clear();
     },
   };
 }

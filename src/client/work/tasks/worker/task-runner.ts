@@ -19,6 +19,7 @@ import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { MAX_PAYLOAD_BYTES } from "../../storage/chunks.ts";
 import { deadlinePassed, taskFailed, taskTimeout } from "../format/errors.ts";
 import { cancels, encodeJob } from "../format/task/format.ts";
+import { memberOf } from "../format/task/group-format.ts";
 import { checkSize, type Job } from "../format/task/record.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
 import { isCached } from "../run/state.ts";
@@ -73,6 +74,8 @@ export class TaskRunner {
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
+  /** The IDs of the groups whose members must not start. */
+  readonly stoppedGroups: Set<string> = new Set();
   /** The latest starts that `MAX_SINGLE_STARTS` limits, oldest first. */
   readonly #singleStarts: Promise<unknown>[] = [];
   #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
@@ -120,8 +123,11 @@ export class TaskRunner {
     this.#running.get(id)?.notify();
   }
 
-  #isCancelled({ isCancelled, delivery: { value, messageId } }: ClaimedTask): boolean {
-    return isCancelled || cancels(this.#cancellations.get(value.id), messageId);
+  #isCancelled(task: ClaimedTask): boolean {
+    const { value, messageId } = task.delivery;
+    if (task.isCancelled || cancels(this.#cancellations.get(value.id), messageId)) return true;
+    // Cleanup steps can take several runs, so they need the member's own request, which follows.
+    return this.stoppedGroups.size > 0 && !task.hasCleanups && this.stoppedGroups.has(memberOf(value.id)?.group ?? "");
   }
 
   /** See `ActiveConsumer`. */

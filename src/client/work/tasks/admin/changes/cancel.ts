@@ -20,9 +20,11 @@ import { batchesOf } from "../../../storage/bulk.ts";
 import { taskUnknown } from "../../format/errors.ts";
 import type { Change } from "../../format/events.ts";
 import type { StoredTask, Task } from "../../format/stage.ts";
+import { groupsIn } from "../../format/steps/added-items.ts";
 import { decodeCleanups } from "../../format/steps/cleanup-marker.ts";
 import { PATHS, type StepData, stepsIn, unfinishedChildren } from "../../format/steps/step-format.ts";
 import type { TaskReference } from "../../format/task/record.ts";
+import { stopGroup } from "../../store/steps/groups.ts";
 import {
   type ChangeOptions,
   changeOf,
@@ -150,9 +152,14 @@ export async function cancelChildren(
   }
 }
 
-/** Cancels the children that have not reported an outcome to these steps. */
-export function cancelChildrenIn(typeContext: TaskTypeContext, data: StepData, ctx: OperationContext): Promise<void> {
-  return cancelChildren(typeContext, unfinishedChildren(stepsIn(data, { skipsDamaged: true }), data), ctx);
+/** Stops the task's groups, and cancels the children that have not reported an outcome to these steps. */
+export async function cancelChildrenIn(
+  typeContext: TaskTypeContext,
+  data: StepData,
+  ctx: OperationContext,
+): Promise<void> {
+  for (const group of groupsIn(data.keys())) await stopGroup(typeContext.store, group, ctx);
+  await cancelChildren(typeContext, unfinishedChildren(stepsIn(data, { skipsDamaged: true }), data), ctx);
 }
 
 async function finishCancelled(

@@ -43,11 +43,12 @@ export async function removal(
   typeContext: TaskTypeContext,
   task: StoredTask,
   ctx: OperationContext,
+  isUncounted = false,
 ): Promise<Change | null> {
   const parent = task.record.state === "open" ? task.record.parent : undefined;
   // A full store refuses even a put whose condition fails, and a purge is how space is freed.
   const isAwaited = parent !== undefined && !(await hasEnded(typeContext, parent, ctx));
-  return changeOf(typeContext, task, { type: "remove", parent: isAwaited ? parent : undefined });
+  return changeOf(typeContext, task, { type: "remove", parent: isAwaited ? parent : undefined, isUncounted });
 }
 
 /** Whether a task can never run again. */

@@ -2,9 +2,9 @@
 
 import type { Spec } from "../../../../../shared/arguments/check.ts";
 import * as is from "../../../../../shared/arguments/rules.ts";
-import type { RequestOp } from "../../../../../shared/wire/kv.ts";
-import type { CallOptions, ReadOptions } from "../../../../connection/store.ts";
-import { OperationContext } from "../../../../context/operation-context.ts";
+import type { KeyValue, RequestOp } from "../../../../../shared/wire/kv.ts";
+import type { CallOptions, ReadOptions, Store } from "../../../../connection/store.ts";
+import { hasCode, OperationContext } from "../../../../context/operation-context.ts";
 import type { KeyRange } from "../../../../kv/list-and-watch.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../../kv/multi-read.ts";
 import { textOfPart } from "../../../../kv/names.ts";
@@ -13,7 +13,9 @@ import { messageIdOf } from "../../../queue/store/layout.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import { STATE_OF, stageOf, type TaskStage, type TaskState } from "../../format/stage.ts";
 import { decodeRecord } from "../../format/task/format.ts";
+import { decodeWait } from "../../format/task/group-format.ts";
 import { arrivalTime, type StoredNotice, wakingNotice } from "../../store/steps/current-waits.ts";
+import { unfinishedOp } from "../../store/steps/groups.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { oldestReadyTime } from "./oldest-ready.ts";
@@ -165,23 +167,43 @@ async function wokenTasks(
   ctx: OperationContext,
 ): Promise<ReadonlyMap<string, StoredNotice>> {
   const { store, keys } = typeContext;
-  const { notices } = await readNamed(
-    store,
-    { notices: getPrefixOp(keys.allNotices, { keysOnly: true, limit: MAX_NOTICES, maxCount: 0 }) },
-    ctx,
-  );
+  const reads = {
+    notices: getPrefixOp(keys.allNotices, { keysOnly: true, limit: MAX_NOTICES, maxCount: 0 }),
+    waits: getPrefixOp(keys.groupWaits, { limit: MAX_NOTICES, maxCount: 0 }),
+  };
+  const { notices, waits } = await readNamed(store, reads, ctx);
+  const settled = await settledWaits(store, waits.kvs, ctx);
   const byTask = Map.groupBy(notices.kvs, ({ key }) =>
     textOfPart(key.slice(keys.allNotices.length).split("/")[0] ?? ""),
   );
   const woken = new Map<string, StoredNotice>();
-  for (const ids of batchesOf([...byTask.keys()], TASKS_PER_CHANGE)) {
+  for (const ids of batchesOf([...new Set([...byTask.keys(), ...settled.keys()])], TASKS_PER_CHANGE)) {
     for (const { id, record, stage } of await readTasks(typeContext, ids, false, ctx)) {
       if (record.state !== "open" || stage !== "suspended") continue;
       const notice = wakingNotice(keys, id, record.waits ?? [], byTask.get(id) ?? []);
       if (notice !== undefined) woken.set(id, notice);
+      const wait = settled.get(id);
+      if (wait !== undefined && !woken.has(id)) woken.set(id, wait);
     }
   }
   return woken;
+}
+
+/** Returns those of the waits whose groups have settled, by the ID of their task. Only a worker turns them into notices. */
+async function settledWaits(
+  store: Store,
+  waits: readonly KeyValue[],
+  ctx: OperationContext,
+): Promise<ReadonlyMap<string, StoredNotice>> {
+  const settled = new Map<string, StoredNotice>();
+  for (const batch of batchesOf(waits, TASKS_PER_CHANGE)) {
+    const reads = batch.map((kv) => unfinishedOp(decodeWait(kv).group));
+    const found = await readNamed(store, { open: reads }, ctx).catch((error: unknown) => {
+      if (!hasCode(error, "PERMISSION_DENIED")) throw error;
+    });
+    for (const [at, kv] of batch.entries()) if (found?.open[at]?.kvs.length === 0) settled.set(decodeWait(kv).id, kv);
+  }
+  return settled;
 }
 
 /** Finds the stages of the first `count` tasks that are not due, other than the `woken` ones. */

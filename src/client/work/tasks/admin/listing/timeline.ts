@@ -1,5 +1,6 @@
 /** Reads the steps and the unreceived messages of a task for its status. */
-import type { OperationContext } from "../../../../context/operation-context.ts";
+import { hasCode, type OperationContext } from "../../../../context/operation-context.ts";
+import { groupsIn } from "../../format/steps/added-items.ts";
 import { rewindsIn, type TaskRewind } from "../../format/steps/rewind-format.ts";
 import { MAX_SHOWN_BYTES } from "../../format/steps/step-archive.ts";
 import {
@@ -12,8 +13,10 @@ import {
   stepsIn,
   valueOf,
 } from "../../format/steps/step-format.ts";
+import { type Group, type GroupCounts, groupNameOf, memberPrefixOf } from "../../format/task/group-format.ts";
 import type { History, StepKind, TaskRecord, TaskReference } from "../../format/task/record.ts";
 import type { TaskError } from "../../format/task/task-error.ts";
+import { countMembers } from "../../store/steps/groups.ts";
 import { readArchive, readerFor, readSteps } from "../../store/steps/read-steps.ts";
 import { readLateMessages } from "../../store/steps/unreceived.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -40,6 +43,15 @@ export interface TaskStep<Result = unknown> {
 
 export type { PendingMessage, TaskRewind };
 
+/** A group of a task, with the counts of its members. */
+export interface TaskGroupStatus extends GroupCounts {
+  readonly name: string;
+  /** The type of its members. */
+  readonly type: string;
+  /** What their IDs start with, for the filters of that type. */
+  readonly prefix: string;
+}
+
 /** Each field is absent if it would be empty. */
 export interface TaskTimeline {
   /**
@@ -51,6 +63,8 @@ export interface TaskTimeline {
   readonly pendingMessages?: readonly PendingMessage[];
   /** The task's rewinds, oldest first. */
   readonly rewinds?: readonly TaskRewind[];
+  /** Its groups, except those whose members' type this client may not read. */
+  readonly groups?: readonly TaskGroupStatus[];
   /** The task that has called this one. */
   readonly parent?: TaskReference;
 }
@@ -72,12 +86,30 @@ export async function readTimeline(
   const pendingMessages = [...new Map([...pendingIn(data), ...late].map((message) => [message.id, message])).values()];
   const parent = isOpen ? record.parent : history.parent;
   const rewinds = rewindsIn(data);
+  const groups = (
+    await Promise.all(groupsIn(data.keys()).map((group) => describeGroup(typeContext, group, ctx)))
+  ).flat();
   return {
     ...(steps.length > 0 && { steps }),
     ...(pendingMessages.length > 0 && { pendingMessages }),
     ...(rewinds.length > 0 && { rewinds }),
+    ...(groups.length > 0 && { groups }),
     ...(parent && { parent }),
   };
+}
+
+async function describeGroup(
+  { store }: TaskTypeContext,
+  group: Group,
+  ctx: OperationContext,
+): Promise<TaskGroupStatus[]> {
+  try {
+    const counts = await countMembers(store, group, ctx);
+    return [{ name: groupNameOf(group.id), type: group.type, prefix: memberPrefixOf(group.id), ...counts }];
+  } catch (error) {
+    if (hasCode(error, "PERMISSION_DENIED")) return [];
+    throw error;
+  }
 }
 
 /** A step appears with its first outcome, so not while it only waits for a worker that can run it. */

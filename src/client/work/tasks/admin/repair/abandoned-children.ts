@@ -6,6 +6,7 @@ import type { Wording } from "../../format/advice.ts";
 import { keysOf } from "../../format/child-outcome.ts";
 import { decodeItem, PATHS, type Step } from "../../format/steps/step-format.ts";
 import { cancels, decodeHistory, decodeRecord } from "../../format/task/format.ts";
+import { decodeHead, memberOf } from "../../format/task/group-format.ts";
 import type { History } from "../../format/task/record.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { wordingOf } from "../changes/client-wording.ts";
@@ -49,13 +50,13 @@ export class AbandonedChildren implements Disposable {
 }
 
 /** Returns null if the task is no child, or if its retry is still of use. */
-async function whyAbandoned(
+export async function whyAbandoned(
   typeContext: TaskTypeContext,
   id: string,
   { parent, isSpawned }: History,
   ctx: OperationContext,
 ): Promise<string | null> {
-  if (parent === undefined) return null;
+  if (parent === undefined) return await whyMemberAbandoned(typeContext, id, ctx);
   const subject = `its parent ${parent.id} of type ${JSON.stringify(parent.type)}`;
   const cancelled = `${subject} was cancelled`;
   const unlessSpawned = (state: string): string | null => (isSpawned ? null : `${subject} ${state}`);
@@ -90,4 +91,16 @@ async function whyAbandoned(
     if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
     return unlessSpawned(`cannot be read (${(error as Error).message})`);
   }
+}
+
+/** Like a spawned child, the member of a group is of use unless its parent was cancelled. */
+async function whyMemberAbandoned(
+  typeContext: TaskTypeContext,
+  id: string,
+  ctx: OperationContext,
+): Promise<string | null> {
+  const member = memberOf(id);
+  if (member === undefined) return null;
+  const [head] = (await readKeys(typeContext.store, [typeContext.keys.groupHead(member.group)], ctx)).values();
+  return head ? await whyAbandoned(typeContext, id, { parent: decodeHead(head).parent, isSpawned: true }, ctx) : null;
 }

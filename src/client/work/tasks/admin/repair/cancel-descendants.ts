@@ -13,8 +13,10 @@ import { outcomeUnknown } from "../../../../session/errors.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import type { StoredTask } from "../../format/stage.ts";
 import { PATHS, type StepData, stepsIn } from "../../format/steps/step-format.ts";
+import { isGroupId } from "../../format/task/group-format.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { readFinishedHistory } from "../../store/history.ts";
+import { stopGroup } from "../../store/steps/groups.ts";
 import { readArchive, readerFor, readSteps } from "../../store/steps/read-steps.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -183,6 +185,10 @@ async function cancelPermitted(
     const [type = "", run = ""] = marker.slice(PATHS.allChildren.length).split("/").map(decodeURIComponent);
     const ofChild = type === typeContext.type ? typeContext : typeContext.otherType(type);
     try {
+      if (isGroupId(run)) {
+        await stopGroup(typeContext.store, { type, id: run }, ctx);
+        continue;
+      }
       for await (const children of childrenOf(ofChild, run, ctx)) {
         const markers = await readMarkers(ofChild, children, ctx);
         await cancelTasks(ofChild, children, () => true, ctx);

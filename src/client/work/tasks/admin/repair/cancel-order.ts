@@ -9,6 +9,7 @@ import { readKeys } from "../../../../kv/multi-read.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import { keysOf } from "../../format/child-outcome.ts";
 import { decodeBlocked, decodeRecord } from "../../format/task/format.ts";
+import { decodeHead, memberOf } from "../../format/task/group-format.ts";
 import type { TaskReference } from "../../format/task/record.ts";
 
 /** A task can list 4,096 dependencies, and the lists of one read must fit in a response. */
@@ -32,7 +33,7 @@ interface Node {
 interface LinkKind {
   readonly perRead: number;
   readonly keyOf: (task: TaskReference) => ByteString;
-  readonly linksIn: (kv: KeyValue) => readonly TaskReference[];
+  readonly linksIn: (kv: KeyValue, task: TaskReference) => readonly TaskReference[];
 }
 
 const DEPENDENCIES: LinkKind = {
@@ -43,9 +44,13 @@ const DEPENDENCIES: LinkKind = {
 
 const PARENTS: LinkKind = {
   perRead: RECORDS_PER_READ,
-  keyOf: (task) => keysOf(task).record(task.id),
-  linksIn({ key, value }) {
-    const record = decodeRecord(key, value);
+  keyOf(task) {
+    const member = memberOf(task.id);
+    return member === undefined ? keysOf(task).record(task.id) : keysOf(task).groupHead(member.group);
+  },
+  linksIn(kv, task) {
+    if (memberOf(task.id) !== undefined) return [decodeHead(kv).parent];
+    const record = decodeRecord(kv.key, kv.value);
     return record.state === "open" && record.parent !== undefined ? [record.parent] : [];
   },
 };
@@ -120,7 +125,7 @@ async function readGraph(
   };
   const read = async (batch: readonly Node[]): Promise<void> => {
     const keys = batch.map(({ task }) => keyOf(task));
-    const found = await readKeys(store, keys, ctx).catch((error: unknown) => {
+    const found = await readKeys(store, [...new Set(keys)], ctx).catch((error: unknown) => {
       if (hasCode(error, "PERMISSION_DENIED")) return null;
       throw error;
     });
@@ -129,7 +134,7 @@ async function readGraph(
       if (kv === undefined) continue;
       node.createdAt = kv.createRevision;
       try {
-        node.links.push(...linksIn(kv).map(nodeOf));
+        node.links.push(...linksIn(kv, node.task).map(nodeOf));
       } catch (error) {
         // A damaged task must remain cancellable.
         if (!hasCode(error, "MALFORMED")) throw error;

@@ -19,7 +19,7 @@ import { descendantsOf, endOf, firstStartOf, triggersOf } from "../../format/ste
 import type { TaskReference } from "../../format/task/record.ts";
 import { withTriggers } from "../../legacy/old-steps.ts";
 import { type ChildCall, RetriedChildren } from "./retried-children.ts";
-import { type Followers, followersOf, hasLostRace } from "./retry-refusals.ts";
+import { type Followers, followersOf, hasLostRace, refuseRepeatedAdd } from "./retry-refusals.ts";
 import { type StepSelector, selectForRetry } from "./step-selector.ts";
 
 const UNFINISHED = {
@@ -90,6 +90,7 @@ export function prepareRetry(
   const hasFailed = (step: Step): boolean => step.state === "failed" || (step === first && undoneAt !== undefined);
   // A step that started before `first` had finished cannot depend on it.
   const isDiscarded = (step: Step): boolean => (step === first ? !hasFailed(step) : firstStartOf(step) > end);
+  refuseRepeatedAdd(id, data, stored.filter(isDiscarded));
   const lastStart = stored.findLast(({ isLateStart }) => !isLateStart)?.started ?? 0;
   const kept = stored.filter((step) => !isDiscarded(step));
   const cancelled = new Set(kept.flatMap(({ cancels }) => cancels ?? []));

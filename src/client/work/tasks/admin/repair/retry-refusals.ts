@@ -1,5 +1,7 @@
 /** Which retries are refused. That is decided from its stored steps, before any write. */
+import { refusal } from "../../format/advice.ts";
 import { retryRefused, sharedName } from "../../format/ambiguity.ts";
+import { cursorPathOf } from "../../format/steps/added-items.ts";
 import { PATHS, type Step, type StepData } from "../../format/steps/step-format.ts";
 import { isUnplaced } from "../../format/steps/step-order.ts";
 
@@ -60,5 +62,16 @@ export function hasLostRace(id: string, data: StepData, receive: Step, steps: re
     (say) =>
       `receive(${JSON.stringify(name)}) may have lost a race before its message arrived, and would now win it. ` +
       `Use ${say.remedy({ action: "rewind", id, from })} with "keep" or "discard"`,
+  );
+}
+
+/** @throws QuorateError `FAILED_PRECONDITION` if one of the steps has begun to add members to a group */
+export function refuseRepeatedAdd(id: string, data: StepData, discarded: readonly Step[]): void {
+  const add = discarded.findLast((step) => data.has(cursorPathOf(step)));
+  if (add === undefined) return;
+  throw refusal(
+    () =>
+      `the task ${id} cannot repeat the step ${JSON.stringify(add.name)}, because its members would run twice: ` +
+      "select a later step, retry the group's failed members, or submit a new task",
   );
 }

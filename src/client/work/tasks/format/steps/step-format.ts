@@ -16,7 +16,7 @@
  *     z/<child ID>/…         its chunks (`../task/large-value.ts`); they stay when its step finishes with the head as its value
  *     z/own/…, s/~:…         the chunks of the results of its own steps, and their reservations; see `step-chunks.ts`
  *
- * `output-format.ts` has the paths of published values and streams.
+ * `output-format.ts` has the paths of published values and streams, and `added-items.ts` those of groups.
  * Steps, messages and outcomes are one line of JSON, followed by a value in its stored form (`../../store/task-codec.ts`).
  */
 import { badValue, type Rule } from "../../../../../shared/arguments/check.ts";
@@ -203,6 +203,8 @@ export interface Step extends StepIdentity, RetryFields {
   /** How many messages the task had been sent when this receive began. */
   readonly seen?: number | undefined;
   readonly child?: TaskReference | undefined;
+  /** Set on a call of `settled()`. It has no child, and its outcome is under its idempotency key. */
+  readonly awaitsGroup?: true | undefined;
   /** The number of the cleanup, among those of its name, that this step stands for; see `cleanup-pairs.ts`. */
   readonly cleanup?: number | undefined;
   /** For a cleanup step: the idempotency key of that step, which replaces its own. */

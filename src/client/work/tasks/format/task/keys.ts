@@ -19,10 +19,19 @@ export type Signal =
   | { readonly type: "delay" }
   /** The type has been sent a message with `tx.send`. */
   | { readonly type: "sending" }
+  /** The members of a group must be cancelled. */
+  | { readonly type: "groupStop"; readonly group: string }
+  /** A task waits for a group to settle. */
+  | { readonly type: "groupWait"; readonly group: string }
+  /** The type has had members of a group. */
+  | { readonly type: "hasGroups" }
   /** A field of a limit key's override. */
   | { readonly type: "override"; readonly part: ByteString }
   /** State of a per-key limit: the backlog marker (n), a concurrency slot (l) or the rate window (f). */
   | { readonly type: "key"; readonly kind: "n" | "l" | "f"; readonly part: ByteString };
+
+/** The states in which the members of a group have a key. */
+export type MemberState = "open" | "failed" | "cancelled";
 
 export class TaskKeys {
   readonly #prefix: ByteString;
@@ -167,6 +176,21 @@ export class TaskKeys {
     return `${this.#prefix}unique/${hex(murmur3(name, 0) >>> 0, 8)}/${name}`;
   }
 
+  /** See `group-format.ts`. A group's keys are under the type of its members, and have no lease. */
+  groupHead(group: string): ByteString {
+    return `${this.groupHeads}${encodeId(group)}`;
+  }
+  get groupHeads(): ByteString {
+    return `${this.#prefix}groups/`;
+  }
+  /** Prefix of the numbers of a group's members in one state. */
+  members(group: string, state: MemberState): ByteString {
+    return `${this.allMembers(group)}${state}/`;
+  }
+  allMembers(group: string): ByteString {
+    return `${this.#prefix}members/${encodeId(group)}/`;
+  }
+
   /** See `activity.ts`. */
   get activity(): ByteString {
     return `${this.#prefix}activity`;
@@ -232,6 +256,21 @@ export class TaskKeys {
   get sendingMarker(): ByteString {
     return `${this.signals}via-sql`;
   }
+  /** Put with the first members of each group, so that the workers sweep the groups. */
+  get groupsMarker(): ByteString {
+    return `${this.signals}with-groups`;
+  }
+  /** Exists from the cancellation of a group's parent until that of its members. */
+  groupStop(group: string): ByteString {
+    return `${this.signals}x/${encodeId(group)}`;
+  }
+  /** A `GroupWait`. It is under the type of the parent. */
+  groupWait(group: string, stepKey: string): ByteString {
+    return `${this.groupWaits}${encodeId(group)}/${encodeId(stepKey)}`;
+  }
+  get groupWaits(): ByteString {
+    return `${this.signals}y/`;
+  }
   /** See `../../../queue/claims/tickets.ts`. Its value is like that of a slot. */
   ticket(limitKey: ByteString, messageId: ByteString): ByteString {
     return `${this.allTickets}${limitKey}/${messageId}`;
@@ -279,6 +318,12 @@ export class TaskKeys {
         return { type: "delay" };
       case "via-sql":
         return { type: "sending" };
+      case "with-groups":
+        return { type: "hasGroups" };
+      case "x":
+        return { type: "groupStop", group: decodeURIComponent(name) };
+      case "y":
+        return { type: "groupWait", group: decodeURIComponent(name) };
       case "o":
         return { type: "override", part: name };
       case "n":

@@ -268,10 +268,10 @@ export class StepLog {
     if (deferred !== this.#deferred) await this.write();
     const carried = this.#deferred;
     const values = new Map(carried).set(PATHS.step(step), encodeItem(step));
-    const committing = commit(this.#operationsOf(values));
+    const committing = commit(this.operationsOf(values));
     if (carried !== null) this.#carry(carried, committing);
     const isWritten = await committing;
-    if (isWritten) this.#apply(values);
+    if (isWritten) this.onWritten(values);
     return isWritten;
   }
 
@@ -335,8 +335,8 @@ export class StepLog {
       const batch = this.#pending.splice(0, this.#mergeInto(values));
       try {
         if (this.#failure !== null) throw this.#failure.error;
-        await this.#write(this.#operationsOf(values));
-        this.#apply(values);
+        await this.#write(this.operationsOf(values));
+        this.onWritten(values);
         for (const { resolve } of batch) resolve();
       } catch (error) {
         this.#failure = { error };
@@ -357,14 +357,15 @@ export class StepLog {
     return this.#pending.length;
   }
 
-  #operationsOf(values: StepWrites): RequestOp[] {
+  /** For a fenced transaction of the caller, which must then call `onWritten`. */
+  operationsOf(values: StepWrites): RequestOp[] {
     const operations = [...values].map(([path, value]) =>
       value === null ? deleteOp(this.#root + path) : putOp(this.#root + path, value),
     );
     return [...operations, ...this.#childNotices.deletionsFor(values, this.seenRevision ?? 0)];
   }
 
-  #apply(values: StepWrites): void {
+  onWritten(values: StepWrites): void {
     if (this.#unstoredEnd !== null && values.has(this.#unstoredEnd)) this.#unstoredEnd = null;
     for (const [path, value] of values) {
       if (value === null) this.data.delete(path);

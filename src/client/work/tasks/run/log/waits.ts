@@ -1,7 +1,14 @@
 /** Decides how the sleeps, receives and calls of a task end, from its mailbox and the time. */
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { isBackoffEnded } from "../../format/step-backoffs.ts";
-import { type ChildOutcome, decodeItem, type Message, PATHS, type Step } from "../../format/steps/step-format.ts";
+import {
+  type ChildOutcome,
+  decodeItem,
+  idempotencyKey,
+  type Message,
+  PATHS,
+  type Step,
+} from "../../format/steps/step-format.ts";
 import { MAX_LISTED_WAITS, NEVER, type Suspension } from "../../format/task/record.ts";
 import type { StepLog } from "./step-log.ts";
 
@@ -188,8 +195,9 @@ function endsOfReceives<Wait extends OpenWait>(
   return [...endings, [taker, { at, fields: { state: "done", value, message }, consumed: [message.path] }]];
 }
 
-function endOfCall({ child }: Step, log: StepLog): Ending | null {
-  const [path, resultPath] = [PATHS.outcome(child?.id ?? ""), PATHS.largeResult(child?.id ?? "")];
+function endOfCall(step: Step, log: StepLog): Ending | null {
+  const id = step.child?.id ?? idempotencyKey(step);
+  const [path, resultPath] = [PATHS.outcome(id), PATHS.largeResult(id)];
   if (!log.mailboxPaths.has(path)) return null;
   const { at, error, thrownCause, isReplaceable, value } = decodeItem<ChildOutcome>(path, log.data.get(path) ?? "");
   const consumed = log.data.has(resultPath) ? [path, resultPath] : [path];

@@ -1,5 +1,6 @@
 /** Submits the child of a `call`, or finds out what became of it after its parent was retried. */
 import { badValue, invalidArgument, type Spec } from "../../../../../shared/arguments/check.ts";
+import type { RequestOp } from "../../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../../context/operation-context.ts";
 import { rangeRequest } from "../../../../kv/requests.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
@@ -34,6 +35,23 @@ export interface ChildType {
   readonly typeContext: TaskTypeContext;
   /** Returns false if a comparison failed. */
   submit(input: unknown, options: SubmitOptions, origin: ChildOrigin, extraOps: ExtraOps): Promise<boolean>;
+  /** Checks a stored input against the schema, and the lengths of the task's keys. */
+  checkStored(call: string, input: unknown, options: SubmitOptions): Promise<void> | undefined;
+  /**
+   * Submits as many of the first tasks as fit in one transaction, and returns their number, or 0 if a comparison failed.
+   * Their IDs must be unused.
+   */
+  submitTogether(tasks: readonly JointTask[], extraOps: (count: number) => ExtraOps): Promise<number>;
+}
+
+export interface JointTask {
+  readonly id: string;
+  /** In its stored form. */
+  readonly input: unknown;
+  /** `dueMs` is its `runAt` in Unix milliseconds. */
+  readonly options: Omit<ChildOptions, "runAt"> & { readonly dueMs?: number };
+  /** It is committed with the task. */
+  readonly write: RequestOp;
 }
 
 interface Parent {
@@ -59,17 +77,21 @@ interface Started {
   readonly refusal?: Error;
 }
 
-export function childTypeOf(given: unknown): ChildType {
+export function childTypeOf(given: unknown, call = "task.call"): ChildType {
   const type = (given as { readonly childType?: ChildType } | null | undefined)?.childType;
   if (type !== undefined) return type;
-  throw badValue(given, "task.call", "type", "give a task type from q.tasks.define() or q.tasks.type()");
+  throw badValue(given, call, "type", "give a task type from q.tasks.define() or q.tasks.type()");
 }
 
-/** Waits while the store is full, like the other writes of a task's holder. */
-export async function startChild(parent: Parent, step: Step, submission: Submission): Promise<Started> {
+export function startChild(parent: Parent, step: Step, submission: Submission): Promise<Started> {
+  return whileStoreIsFull(parent, () => tryStart(parent, step, submission));
+}
+
+/** Repeats a submission while the store is full, like the other writes of a task's holder. */
+export async function whileStoreIsFull<T>(parent: Parent, submit: () => Promise<T>): Promise<T> {
   for (;;) {
     try {
-      return await tryStart(parent, step, submission);
+      return await submit();
     } catch (error) {
       if (!hasCode(error, "NO_SPACE")) throw error;
       using ctx = new OperationContext(parent.typeContext.store.clock, { signal: parent.delivery.signal });

@@ -6,7 +6,7 @@ export type Decision =
   | { readonly action: "replay"; readonly step: Step; readonly position: number }
   /** Begins a step that has no record, or whose record has no outcome. */
   | { readonly action: "start" }
-  /** Continues a step between its attempts, or a call that a retry has restored. */
+  /** Continues a step between its attempts, a call that a retry has restored, or the wait for a group. */
   | { readonly action: "resume"; readonly step: Step }
   /** Continues a stored sleep, receive or call. */
   | { readonly action: "wait"; readonly step: Step }
@@ -21,6 +21,6 @@ export function decide(found: Step | undefined, mode: RunMode): Decision {
   if (step?.finished !== undefined) return { action: "replay", step, position: step.finished };
   if (mode === "cancelled") return { action: "hold", step };
   if (step === undefined) return { action: "start" };
-  const resumes = step.kind === "step" || step.restoredFrom !== undefined || mode === "dry";
+  const resumes = step.kind === "step" || (step.restoredFrom ?? step.awaitsGroup) !== undefined || mode === "dry";
   return { action: resumes ? "resume" : "wait", step };
 }

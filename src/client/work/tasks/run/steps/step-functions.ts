@@ -25,6 +25,8 @@ export interface StepFunction {
   readonly resetsAttempts?: boolean | undefined;
   /** A cleanup step runs after the task's signal was aborted. */
   readonly isCleanup?: boolean;
+  /** Finishes the step, if that takes more than storing what `run` has returned. */
+  readonly onReturned?: (step: Step, effects: Step["effects"]) => Promise<void>;
 }
 
 interface StepOutputs {

@@ -10,23 +10,22 @@ import {
 } from "../../../../../shared/arguments/check.ts";
 import * as is from "../../../../../shared/arguments/rules.ts";
 import { delayOr } from "../../../../../shared/arguments/times.ts";
-import { RETRY } from "../../../../connection/retry-policy.ts";
 import { date, isDate, msUntil } from "../../../../context/dates.ts";
 import { PATHS, type Step, stepName, totalsOf } from "../../format/steps/step-format.ts";
 import type { ChildOptions, TaskReceiveOptions } from "../context.ts";
 import { StepPromise } from "../guesses/step-promise.ts";
 import type { Actions } from "../run-parts.ts";
 import { cleanupOptionsOf, stepOptionsOf } from "../step-policy.ts";
-import type { TaskStepOptions } from "../workflow-context.ts";
+import type { TaskGroup, TaskStepOptions } from "../workflow-context.ts";
 import { callChild, spawnChild } from "./child-calls.ts";
 import { Cleanups } from "./cleanups.ts";
 import { DeployGuards } from "./deploy-guards.ts";
-import { knownOptions } from "./known-options.ts";
+import { GroupCalls } from "./group-calls.ts";
 import { messageActions } from "./message-check.ts";
 import { ReplayedLocks } from "./replayed-locks.ts";
 import { requestActions } from "./requests.ts";
 import type { StepFunction } from "./step-functions.ts";
-import { runAttempts, STEP } from "./step-retries.ts";
+import { checkNewStep, checkStep, runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
 
 /** A duration that is computed from a time in the past is over at once. */
@@ -37,21 +36,6 @@ const SLEEP_MS = delayOr("give a Date");
 const TIMEOUT_MS = is.orInfinity(delayOr("give a Date as timeoutAt"));
 
 const SLEEP: Spec<Pick<TaskStepOptions, "resetsAttempts">> = { resetsAttempts: is.exactBoolean };
-
-function checkStep(call: string, run: StepFunction["run"], options: TaskStepOptions | undefined): TaskStepOptions {
-  is.anyFunction(run, call, "run");
-  const retry = options?.retry;
-  return checkOptions(
-    call,
-    typeof retry === "object" ? { ...options, retry: knownOptions(retry, RETRY) } : options,
-    STEP,
-  );
-}
-
-function checkNewStep(call: string, run: StepFunction["run"], options: TaskStepOptions | undefined): void {
-  is.callback(run, call, "run");
-  if (options?.retry) STEP.retry(options.retry, call, "retry");
-}
 
 const RECEIVE: Spec<TaskReceiveOptions> = {
   timeoutMs: (ms, call, name) => (isDate(ms) ? TIMEOUT_MS : is.orInfinity(duration))(ms, call, name),
@@ -70,6 +54,7 @@ export class StepMethods {
   readonly #runner: StepRunner;
   readonly #guards: DeployGuards;
   readonly #locks: ReplayedLocks;
+  #groups: GroupCalls | undefined;
 
   constructor(runner: StepRunner) {
     this.#runner = runner;
@@ -171,6 +156,9 @@ export class StepMethods {
 
   readonly spawn = (name: string, type: unknown, input: unknown, options?: ChildOptions): Promise<unknown> =>
     spawnChild(this.#runner, { name, type, input, options });
+
+  readonly group = (name: string, type: unknown): TaskGroup<unknown> =>
+    (this.#groups ??= new GroupCalls(this.#runner)).group(name, type);
 
   readonly race = (given: unknown): Promise<unknown> => {
     const entries = typeof given === "object" && given !== null ? Object.entries(given) : [];

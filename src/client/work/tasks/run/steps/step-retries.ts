@@ -2,8 +2,9 @@
  * Takes a step through its own attempts. Between them it is stored as `waiting`, with its failures and its due time.
  * After a snooze it is stored in the same way, but without an error.
  */
-import { MISPLACED, type Spec, STRICT } from "../../../../../shared/arguments/check.ts";
+import { checkOptions, MISPLACED, type Spec, STRICT } from "../../../../../shared/arguments/check.ts";
 import * as is from "../../../../../shared/arguments/rules.ts";
+import { RETRY } from "../../../../connection/retry-policy.ts";
 import { snoozeDelayOf } from "../../../../context/snooze.ts";
 import { refusalIn, unavailableIn } from "../../../../context/unavailable.ts";
 import type { StepTracer } from "../../../../telemetry/step-tracer.ts";
@@ -18,6 +19,7 @@ import type { Backoff, Scheduler } from "../scheduler.ts";
 import { isWorthRetrying, type ResolvedStepOptions, reportInheritedRetry } from "../step-policy.ts";
 import type { TaskStepOptions } from "../workflow-context.ts";
 import { reportFailure } from "./failure-report.ts";
+import { knownOptions } from "./known-options.ts";
 import type { PendingCalls } from "./pending-calls.ts";
 import type { RunActivity } from "./run-activity.ts";
 import type { StepFunction, StepFunctions } from "./step-functions.ts";
@@ -30,7 +32,7 @@ const MIN_REFUSED_MS = 2_000;
 /** The least that a snooze lasts once it is stored. One that is already due would repeat its step without a suspension. */
 const MIN_SNOOZE_MS = 10;
 
-export const STEP: Spec<TaskStepOptions> = {
+const STEP: Spec<TaskStepOptions> = {
   attempts: is.countLimit,
   retry: handlerRetry,
   retryIf: is.callback,
@@ -40,6 +42,25 @@ export const STEP: Spec<TaskStepOptions> = {
   [MISPLACED]: { runms: "use timeoutMs", backoff: "use retry" },
   [STRICT]: true,
 };
+
+export function checkStep(
+  call: string,
+  run: StepFunction["run"],
+  options: TaskStepOptions | undefined,
+): TaskStepOptions {
+  is.anyFunction(run, call, "run");
+  const retry = options?.retry;
+  return checkOptions(
+    call,
+    typeof retry === "object" ? { ...options, retry: knownOptions(retry, RETRY) } : options,
+    STEP,
+  );
+}
+
+export function checkNewStep(call: string, run: StepFunction["run"], options: TaskStepOptions | undefined): void {
+  is.callback(run, call, "run");
+  if (options?.retry) STEP.retry(options.retry, call, "retry");
+}
 
 export interface AttemptRunner extends Pick<StepCalls, "parts" | "isClosed" | "finish"> {
   readonly host: Pick<StepHost, "signal" | "heartbeat" | "onRefusal">;
@@ -109,7 +130,10 @@ export async function runAttempts(
       throw error;
     });
     activity.onFunctionEnded(started, !("thrown" in outcome));
-    if (!("thrown" in outcome)) return await scheduler.admit(() => runner.finishFunction(step, call, outcome));
+    if (!("thrown" in outcome)) {
+      if (given.onReturned !== undefined) return await given.onReturned(step, outcome.fields.effects);
+      return await scheduler.admit(() => runner.finishFunction(step, call, outcome));
+    }
     const refusal = refusalIn(outcome.thrown);
     const thrown = unavailableIn(outcome.thrown) ?? outcome.thrown;
     const snoozeMs = refusal === undefined ? snoozeDelayOf(thrown) : undefined;

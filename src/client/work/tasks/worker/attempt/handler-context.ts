@@ -51,6 +51,7 @@ const STEP_MEMBERS = [
   "receiveRequest",
   "call",
   "spawn",
+  "group",
   "race",
   "onCancel",
   "patched",

@@ -3,7 +3,7 @@
  * stops following the per-key limits (`../../limits/reserve.ts`). From then on, each range between those has its own:
  *
  *     limits:   d  f/              l/  n/      ticket/
- *     always:          format  j/          o/           via-sql  w/  z/
+ *     always:          format  j/          o/           via-sql  w/  with-groups  x/  y/  z/
  */
 import { outsideTrace } from "../../../../../shared/tracing/context.ts";
 import type { KeyRange } from "../../../../kv/list-and-watch.ts";

@@ -1,0 +1,110 @@
+/**
+ * The stored form of a group: the tasks that a parent has added under one name. `keys.ts` has the keys.
+ *
+ * A member's ID names its group and its number, so no release can drop that link when it rewrites the task. A member
+ * that has not succeeded has one key, under the state in which it is counted. The others are the remainder of the head's
+ * count, so the counts outlast the members.
+ */
+import type { ByteString, KeyValue, RequestOp } from "../../../../../shared/wire/kv.ts";
+import { decodeJson } from "../../../../kv/codec.ts";
+import { deleteOp, isAbsent, putOp } from "../../../../kv/requests.ts";
+import type { MemberState, TaskKeys } from "./keys.ts";
+import type { TaskReference } from "./record.ts";
+
+/** The numbers of a group's members, as of one moment. */
+export interface GroupCounts {
+  /** All that have been added: the sum of the others. */
+  readonly total: number;
+  /** Blocked, waiting or running. */
+  readonly unfinished: number;
+  readonly done: number;
+  readonly failed: number;
+  /** Includes the members that were deleted before they finished. */
+  readonly cancelled: number;
+}
+
+export interface Group {
+  /** The type of its members, under which its keys are. */
+  readonly type: string;
+  readonly id: string;
+}
+
+export interface GroupHead {
+  readonly parent: TaskReference;
+  /** How many members have been submitted. Only the parent's holder changes it. */
+  readonly count: number;
+}
+
+export interface Member {
+  readonly group: string;
+  /** Counts from 1, with leading zeros. */
+  readonly number: string;
+}
+
+/** A call of `settled()` that has no outcome yet. */
+export interface GroupWait {
+  readonly group: Group;
+  /** The ID of the task that waits. */
+  readonly id: string;
+  /** The path and the idempotency key of its step. */
+  readonly path: ByteString;
+  readonly key: string;
+}
+
+const GROUP_PREFIX = "group:";
+const DIGITS = 10;
+const MEMBER_ID = /^(group:[^:]+:[^:]+):call:(\d{10})$/;
+const STATES: readonly MemberState[] = ["open", "failed", "cancelled"];
+
+export function groupIdOf(run: string, name: string): string {
+  return `${GROUP_PREFIX}${run}:${encodeURIComponent(name)}`;
+}
+
+export function isGroupId(id: string): boolean {
+  return id.startsWith(GROUP_PREFIX);
+}
+
+export function groupNameOf(id: string): string {
+  return decodeURIComponent(id.slice(id.lastIndexOf(":") + 1));
+}
+
+/** It has the form of a child's ID, so a legacy client that cancels the parent finds the members too. */
+export function memberPrefixOf(group: string): string {
+  return `${group}:call:`;
+}
+
+export function memberAt(group: string, number: number): Member {
+  return { group, number: String(number).padStart(DIGITS, "0") };
+}
+
+export function idOfMember({ group, number }: Member): string {
+  return memberPrefixOf(group) + number;
+}
+
+/** An application may reuse a member's ID in another type. That type has no such group, so `recountOps` changes nothing. */
+export function memberOf(id: string): Member | undefined {
+  const [, group, number] = (isGroupId(id) && MEMBER_ID.exec(id)) || [];
+  return group === undefined || number === undefined ? undefined : { group, number };
+}
+
+export function decodeHead({ key, value }: KeyValue): GroupHead {
+  return decodeJson(key, value) as GroupHead;
+}
+
+export function decodeWait({ key, value }: KeyValue): GroupWait {
+  return decodeJson(key, value) as GroupWait;
+}
+
+/**
+ * Returns the writes that count a task in a new state, or none if it is no member. They touch no shared key, so the
+ * members of a group can finish in one transaction.
+ * @param mayHaveFailed false saves a deletion. A legacy retry leaves a member counted as failed.
+ */
+export function recountOps(keys: TaskKeys, id: string, state: MemberState | "done", mayHaveFailed = true): RequestOp[] {
+  const member = memberOf(id);
+  if (member === undefined) return [];
+  const keyOf = (each: MemberState): ByteString => keys.members(member.group, each) + member.number;
+  if (state === "done") return [deleteOp(keyOf("open")), ...(mayHaveFailed ? [deleteOp(keyOf("failed"))] : [])];
+  const failure = STATES.map((each) => (each === state ? putOp(keyOf(each), "") : deleteOp(keyOf(each))));
+  return [{ type: "txn", request: { compare: [isAbsent(keys.groupHead(member.group))], success: [], failure } }];
+}

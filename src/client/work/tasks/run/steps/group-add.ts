@@ -1,0 +1,108 @@
+/**
+ * Submits the items of an `add` exactly once.
+ *
+ *     the function ─▶ its items, in chunks ─▶ the cursor ─▶ a batch of members, with the cursor and the head ─▶ the step
+ *                                                             ▲                                            │
+ *                                                             └────────────────────────────────────────────┘
+ *
+ * Every write is under the parent's claim. A run that finds the cursor continues there, and does not call the function.
+ */
+import { invalidArgument } from "../../../../../shared/arguments/check.ts";
+import type { ByteString, RequestOp } from "../../../../../shared/wire/kv.ts";
+import { decodeJson } from "../../../../kv/codec.ts";
+import { malformed } from "../../../../kv/errors.ts";
+import { putOp, rangeRequest } from "../../../../kv/requests.ts";
+import { CHUNK_BYTES } from "../../../storage/chunks.ts";
+import { type AddCursor, cursorPathOf, itemPathsOf } from "../../format/steps/added-items.ts";
+import type { Step, StepWrites } from "../../format/steps/step-format.ts";
+import { decodeHead, idOfMember, memberAt } from "../../format/task/group-format.ts";
+import { encodeJson } from "../../format/task/record.ts";
+import type { StepLog } from "../log/step-log.ts";
+import { type ChildType, whileStoreIsFull } from "./children.ts";
+import { type PackedItems, unpackItems } from "./group-items.ts";
+import type { StepRunner } from "./step-runner.ts";
+
+/** More never fit in one transaction. */
+const MAX_BATCH = 256;
+
+export function readCursor(log: StepLog, step: Step): AddCursor | undefined {
+  const path = cursorPathOf(step);
+  const stored = log.data.get(path);
+  return stored === undefined ? undefined : (decodeJson(path, stored) as AddCursor);
+}
+
+/** Stores the start of the step with the cursor, so that a retry or a rewind sees both. */
+export async function storeItems(
+  log: StepLog,
+  step: Step,
+  { count, packed }: PackedItems,
+  effects: Step["effects"],
+): Promise<AddCursor> {
+  const cursor = { count, submitted: 0, chunks: Math.ceil(packed.length / CHUNK_BYTES), effects };
+  const chunkAt = (at: number): ByteString => packed.slice(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES);
+  log.putAhead(itemPathsOf(step, cursor.chunks).map((path, at) => new Map([[path, chunkAt(at)]])));
+  await log.write({ step: { ...step, state: "reset" }, writes: new Map([[cursorPathOf(step), encodeJson(cursor)]]) });
+  return cursor;
+}
+
+/** Returns false if the run must stop before all are submitted. */
+export async function submitItems(
+  runner: StepRunner,
+  step: Step,
+  cursor: AddCursor,
+  { type, group }: { readonly type: ChildType; readonly group: string },
+): Promise<boolean> {
+  let { submitted } = cursor;
+  if (submitted === cursor.count) return true;
+  const { log, delivery, typeContext } = runner.parts;
+  const { keys } = type.typeContext;
+  const chunks = itemPathsOf(step, cursor.chunks);
+  const items = unpackItems(
+    cursorPathOf(step),
+    chunks.map((path) => log.data.get(path)).join(""),
+    delivery.value.labels,
+  );
+  if (items.length !== cursor.count) throw malformed(`the items of the step ${JSON.stringify(step.name)}`);
+  const parent = { type: typeContext.type, id: delivery.value.id };
+  const [head] = await delivery.claim.read(rangeRequest(keys.groupHead(group)));
+  let total = head === undefined ? 0 : decodeHead(head).count;
+  const writesAfter = (count: number): StepWrites => {
+    const deletions = submitted + count === cursor.count ? chunks.map((path) => [path, null] as const) : [];
+    return new Map([[cursorPathOf(step), encodeJson({ ...cursor, submitted: submitted + count })], ...deletions]);
+  };
+  const submitBatch = (): Promise<number> => {
+    const members = items.slice(submitted, submitted + MAX_BATCH).map(({ input, options }, at) => {
+      const member = memberAt(group, total + at + 1);
+      return { id: idOfMember(member), input, options, write: putOp(keys.members(group, "open") + member.number, "") };
+    });
+    const headOps = (count: number): RequestOp[] => [
+      putOp(keys.groupHead(group), encodeJson({ parent, count: total + count })),
+      ...(total === 0 ? [putOp(keys.groupsMarker, "")] : []),
+    ];
+    return type.submitTogether(members, (count) => ({
+      compare: [delivery.condition],
+      success: [...headOps(count), ...log.operationsOf(writesAfter(count))],
+    }));
+  };
+  while (submitted < cursor.count) {
+    if (!runner.mayStart || runner.leavesToNextWorker()) return false;
+    const submitting = whileStoreIsFull(runner.parts, submitBatch).then((count) => {
+      // A task that fails now archives the log's copy of the cursor.
+      if (count > 0) log.onWritten(writesAfter(count));
+      return count;
+    });
+    runner.trackSubmission(submitting);
+    const count = await submitting;
+    if (count === 0) {
+      // Throws if the claim is lost, which is the usual reason.
+      await delivery.write([]);
+      throw invalidArgument(
+        `task.group: the type ${JSON.stringify(type.typeContext.type)} belongs to another store; take it from the worker's client`,
+      );
+    }
+    submitted += count;
+    total += count;
+    runner.host.heartbeat();
+  }
+  return true;
+}
