@@ -30,6 +30,7 @@ const programs = [
   "files",
   "dashboard",
   "labels",
+  "groups",
   "incidents",
   "brokers",
   "transactions",

@@ -31,6 +31,7 @@ interface Settings {
   readonly fairness?: boolean;
   readonly outages?: boolean;
   readonly unique?: boolean;
+  readonly groups?: boolean;
 }
 
 const MAX_SEEDS = 10_000_000;
@@ -78,6 +79,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     .option("--recipes", "run the coordination workload: locks, elections, counters and similar")
     .option("--work", "run the queue, task and schedule workload")
     .option("--fairness", "run the workload of tasks whose keys share workers fairly")
+    .option("--groups", "run the workload of tasks with groups")
     .option("--unique", "run the workload of tasks with unique keys")
     .option("--outages", "run the workload of tasks whose workers become unavailable")
     .option("--steps", "run the durable step workload: sleeps, messages, child tasks and retries")
@@ -119,7 +121,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       };
       list(faultKinds);
       terminal.out(
-        "\nApplication faults (with --unique, --outages, --fairness, --recipes, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
+        "\nApplication faults (with --groups, --unique, --outages, --fairness, --recipes, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
       );
       list(clientFaultKinds);
       return;
@@ -136,10 +138,11 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       settings.fairness,
       settings.outages,
       settings.unique,
+      settings.groups,
     ];
     if (workloadFlags.filter((flag) => flag === true).length > 1) {
       throw usageError(
-        "--unique, --outages, --fairness, --recipes, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
+        "--groups, --unique, --outages, --fairness, --recipes, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
       );
     }
     const { engines } = await import("../../server/consensus/engines.ts");
@@ -171,6 +174,7 @@ function toRun(settings: Settings): Run {
     fairness,
     outages,
     unique,
+    groups,
   } = settings;
   const count = settings.seeds ?? (settings.seed === undefined ? 100 : 1);
   return {
@@ -188,6 +192,7 @@ function toRun(settings: Settings): Run {
       ...(fairness === undefined ? {} : { fairness }),
       ...(outages === undefined ? {} : { outages }),
       ...(unique === undefined ? {} : { unique }),
+      ...(groups === undefined ? {} : { groups }),
       ...(steps === undefined ? {} : { steps }),
       ...(transactions === undefined ? {} : { transactions }),
       ...(threePhase === undefined ? {} : { threePhase }),

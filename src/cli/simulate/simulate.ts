@@ -160,6 +160,7 @@ export function commandFor({
   fairness,
   outages,
   unique,
+  groups,
 }: SeedOptions): string {
   const args = ["quorate simulate", `--seed ${seed}`];
   if (recipes === true) args.push("--recipes");
@@ -167,6 +168,7 @@ export function commandFor({
   if (steps === true) args.push("--steps");
   if (transactions === true) args.push("--transactions");
   if (fairness === true) args.push("--fairness");
+  if (groups === true) args.push("--groups");
   if (unique === true) args.push("--unique");
   if (outages === true) args.push("--outages");
   if (threePhase === true) args.push("--three-phase");

@@ -66,6 +66,14 @@ export function withUniqueKeys(plan: Plan): Plan {
   return withClientProcesses(plan, { ...programs, thinkMs: 100, holdMs: pick(random, [5, 100, 500]), work });
 }
 
+/** Adds client processes whose tasks have groups. */
+export function withGroups(plan: Plan): Plan {
+  const random = new SeededRandom(plan.seed ^ 0x67727073);
+  const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: ["groups"], maxClients: 3 });
+  const work = { ...drawWork(random), batches: false };
+  return withClientProcesses(plan, { ...programs, thinkMs: 100, holdMs: pick(random, [5, 50, 200]), work });
+}
+
 /** Adjusts a plan so that eager starts occur. They need a worker that has nothing else to claim. */
 export function withEagerStarts(plan: RecipePlan): RecipePlan {
   const { recipes, thinkMs, holdMs, work } = plan;

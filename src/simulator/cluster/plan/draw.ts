@@ -17,7 +17,7 @@ import { stepsDefaults, withSteps } from "./draw-steps.ts";
 import { drawsThinLinks, withThinLinks } from "./draw-thin-links.ts";
 import { THREE_PHASE_DEFAULTS, withThreePhase } from "./draw-three-phase.ts";
 import { withTransactions } from "./draw-transactions.ts";
-import { withFairness, withUniqueKeys, withWork, withWorkerOutages } from "./draw-work.ts";
+import { withFairness, withGroups, withUniqueKeys, withWork, withWorkerOutages } from "./draw-work.ts";
 import { withWriteErrors } from "./draw-write-errors.ts";
 import { pick } from "./pick.ts";
 import type { ClusterPlan, Plan } from "./plan.ts";
@@ -53,6 +53,8 @@ export interface PlanOptions {
   readonly outages?: boolean;
   /** Runs client processes that use unique keys. Set at most one workload option. */
   readonly unique?: boolean;
+  /** Runs client processes whose tasks have groups. Set at most one workload option. */
+  readonly groups?: boolean;
 }
 
 /**
@@ -96,7 +98,8 @@ function defaultsOf(seed: number, { threePhase, steps }: PlanOptions): PlanOptio
 }
 
 function clientWorkloadOf(options: PlanOptions): ((plan: Plan) => Plan) | null {
-  const { recipes, work, transactions, threePhase, steps, fairness, outages, unique } = options;
+  const { recipes, work, transactions, threePhase, steps, fairness, outages, unique, groups } = options;
+  if (groups === true) return withGroups;
   if (unique === true) return withUniqueKeys;
   if (outages === true) return withWorkerOutages;
   if (fairness === true) return withFairness;

@@ -36,7 +36,8 @@ export type OperationName =
   | "scenarios"
   | "tenants"
   | "outages"
-  | "unique";
+  | "unique"
+  | "groups";
 
 /**
  * A human-readable description of each kind of client fault. The names appear in `--list-faults` and in trace files, so

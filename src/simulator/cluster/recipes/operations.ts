@@ -6,6 +6,7 @@ import { useWorkflows, workOnWorkflows } from "../steps/workflow-operations.ts";
 import { resumeSagas, useSagas } from "../transactions/saga-operations.ts";
 import { registerParticipants, useTransfers } from "../transactions/transfer-operations.ts";
 import { recoverSubmissions } from "../work/feature-operations.ts";
+import { useGroups, workOnGroups } from "../work/group-operations.ts";
 import { useOutages, workThroughOutages } from "../work/outage-operations.ts";
 import { consume, useMessageGroups, useQueue } from "../work/queue-operations.ts";
 import { runSchedules, useSchedules, workOnTicks } from "../work/schedule-operations.ts";
@@ -52,6 +53,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   tasks: useTasks,
   outages: useOutages,
   unique: useUniqueKeys,
+  groups: useGroups,
   tenants: useTenants,
   schedules: useSchedules,
   transfers: useTransfers,
@@ -70,6 +72,7 @@ export const backgroundJobs: { readonly [name in OperationName]?: readonly Backg
   transfers: [registerParticipants],
   outages: [workThroughOutages],
   unique: [workOnUniqueTasks],
+  groups: [workOnGroups],
   tenants: [workOnTenants],
   sagas: [resumeSagas],
   scenarios: [workOnScenarios],

@@ -8,6 +8,7 @@ import { checkSteps } from "../checkers/steps/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
 import { checkFairOrder } from "../checkers/work/fair-order.ts";
 import { checkFairWait } from "../checkers/work/fair-wait.ts";
+import { checkGroups } from "../checkers/work/groups.ts";
 import { countFeatures, featureCheckers, workCheckers } from "../checkers/work/index.ts";
 import { checkLabels } from "../checkers/work/labels.ts";
 import { checkOutages } from "../checkers/work/outages.ts";
@@ -79,6 +80,11 @@ export class RecipeRun {
     const { recorder, work, transactions, databases } = this.workload;
     const { reference } = world.observer;
     const { plan } = this.workload;
+    if (plan.recipes.includes("groups")) {
+      const { coverage } = world.observer;
+      const violation = checkGroups(work.groupCounts, reference, coverage) ?? checkLabels(reference, coverage);
+      return violation === null ? undefined : world.violated(violation.property, violation.message);
+    }
     if (plan.work !== null || plan.steps !== undefined) countFeatures(work, reference, world.observer.coverage);
     if ((plan.work ?? plan.steps)?.eagerStart === true) countEagerStarts(reference, world.observer.coverage);
     if (plan.steps !== undefined) {

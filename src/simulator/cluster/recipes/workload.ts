@@ -49,6 +49,8 @@ const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\
 const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/([mkdcsahpz]|g\/ticket)\//;
 /** The steps, mailboxes, notices, cancellation requests, slots and waiting messages of unfinished workflows. */
 const WORKFLOW_KEY = /^task\/(flow|child|scenario-\w+)\/\/(steps|g\/[wzl]|[lv])\//;
+/** The stops, waits, stored lists and unfinished members of groups. */
+const GROUP_KEY = /^task\/(import|row)\/\/(g\/[xy]|steps|members\/[^/]+\/open)\//;
 /** The keys of task records. The value shows whether the task has ended. */
 const TASK_RECORD_KEY = /^task\/[^/]+\/\/t\//;
 /**
@@ -200,6 +202,7 @@ export class RecipeWorkload implements SharedContext {
       NESTED_WAIT_QUEUE_KEY.test(key) ||
       PENDING_WORK_KEY.test(key) ||
       WORKFLOW_KEY.test(key) ||
+      GROUP_KEY.test(key) ||
       (TASK_RECORD_KEY.test(key) && value.includes('"open"'));
     const { kvs } = keyspace.range(rangeRequest("\0", { rangeEnd: "\0" }));
     return [...kvs.filter(isLeftover).map(({ key }) => key), ...undecided(kvs, this.databases)];

@@ -3,6 +3,7 @@
  * the outcomes reported to them. Clients also write marker keys within the library's transactions. Checkers compare the
  * recorded events and the marker keys with the reference history.
  */
+import type { GroupCounts } from "../../../client/work/tasks/format/task/group-format.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 import type { Holding, WriteOutcome } from "../recipes/history.ts";
@@ -26,6 +27,9 @@ export const OUTAGE_TYPE = "call";
 export const OUTAGE_RATE = { limit: 3, windowMs: 1_000 } as const;
 /** The task type whose tasks have unique keys. */
 export const UNIQUE_TYPE = "sync";
+/** The task types of the workload for groups. */
+export const GROUP_PARENT_TYPE = "import";
+export const MEMBER_TYPE = "row";
 export const MEASURED_KEY_PREFIX = "measured";
 /** The window of debounced submissions. */
 export const DEBOUNCE_MS = 200;
@@ -89,6 +93,14 @@ export interface Submission {
 export interface DebouncedSubmission extends Omit<Submission, "id" | "isDuplicate"> {
   /** Null unless the submission was acknowledged. */
   id: string | null;
+}
+
+/** A call of a group's `counts()` that has succeeded. */
+export interface GroupCount {
+  readonly parent: string;
+  readonly invoked: EventTime;
+  readonly returned: EventTime;
+  readonly counts: GroupCounts;
 }
 
 /** A submission with a unique key, and an ID that no other submission has. */

@@ -10,6 +10,7 @@ import type {
   Cancellation,
   DebouncedSubmission,
   DeliveryRecord,
+  GroupCount,
   Purge,
   ReportedOutcome,
   SchedulePut,
@@ -43,6 +44,7 @@ export class WorkRecorder extends HoldingRecorder implements WorkHistory {
   readonly debounced: DebouncedSubmission[] = [];
   readonly transactional: TransactionalSubmission[] = [];
   readonly unique: UniqueSubmission[] = [];
+  readonly groupCounts: GroupCount[] = [];
   readonly purges: Purge[] = [];
   readonly runs: TaskRun[] = [];
   readonly ends: ReportedOutcome[] = [];

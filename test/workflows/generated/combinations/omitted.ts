@@ -29,6 +29,10 @@ const BY_REASON: Record<string, Record<string, string>> = {
   "It only calls the method of each type in turn": {
     Tasks: "list count cancelAll purge pauseKey resumeKey",
   },
+  "The simulator's workload for groups draws it": {
+    RunningTask: "group",
+    TaskHandle: "group",
+  },
   "It only reads or reports, so no other feature can depend on it": {
     Tasks: "types",
     TaskType: "name isPaused limits workers workerCount",
