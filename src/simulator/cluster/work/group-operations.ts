@@ -1,5 +1,6 @@
 /** Workload operations for groups: parents add members that fail and expire, while clients count, retry, purge and cancel them. */
 import { hasCode } from "../../../client/context/operation-context.ts";
+import { prefixRange, rangeRequest } from "../../../client/kv/requests.ts";
 import type { GroupCounts } from "../../../client/work/tasks/format/task/group-format.ts";
 import type { TaskGroupHandle } from "../../../client/work/tasks/group-handle.ts";
 import type { GroupItem } from "../../../client/work/tasks/run/workflow-context.ts";
@@ -67,6 +68,7 @@ export const useGroups: Operation = async (ctx) => {
     if (!hasCode(error, "TASK_CANCELLED")) throw error;
   });
   if (random.bernoulli(0.3)) await retry(ctx, group);
+  if (random.bernoulli(0.3)) await expire(ctx);
   // A late count may come after the members have expired.
   const earlier = `g${random.below(Number(id.slice(1)) + 1)}`;
   await count(ctx, parentTypeOf(ctx).handle(earlier).group(GROUP)).catch((error: unknown) => {
@@ -79,6 +81,18 @@ async function count(ctx: ClientContext, group: TaskGroupHandle): Promise<void> 
   const invoked = work.timestamp();
   const counts = await group.counts(ctx.callOptions());
   work.groupCounts.push({ parent: group.parent.id, invoked, returned: work.timestamp(), counts });
+}
+
+/** A lease lasts a minute longer than `keepMs`, which exceeds a run. So this ends that of a finished member early. */
+async function expire(ctx: ClientContext): Promise<void> {
+  const { store } = ctx.quorate;
+  const { key, rangeEnd } = prefixRange(`task/${MEMBER_TYPE}//t/`);
+  const { kvs } = await store.range(rangeRequest(key, { rangeEnd }), ctx.callOptions());
+  const finished = kvs.find(({ lease }) => lease !== 0n);
+  if (finished === undefined) return;
+  await store.revokeLease(finished.lease, ctx.callOptions()).catch((error: unknown) => {
+    if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
+  });
 }
 
 async function retry(ctx: ClientContext, group: TaskGroupHandle): Promise<void> {
