@@ -1,4 +1,4 @@
-// Runs the bank of docs/start/bank.md. The application is in app/, and harness/ starts, breaks and checks it.
+// Runs the bank of examples/bank/README.md. The application is in app/, and harness/ starts, breaks and checks it.
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkEqual } from "../methods/support/check.ts";
 import { Demo } from "../methods/support/demo.ts";

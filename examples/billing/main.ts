@@ -1,4 +1,4 @@
-// Runs the billing service of docs/start/billing.md. The application is in app/, and harness/ starts it.
+// Runs the billing service of examples/billing/README.md. The application is in app/, and harness/ starts it.
 import { parseArgs } from "node:util";
 import { Demo } from "../methods/support/demo.ts";
 import { addDays } from "./app/tasks.ts";

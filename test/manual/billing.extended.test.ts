@@ -1,4 +1,4 @@
-/** Runs examples/billing as docs/start/billing.md does, and with killed workers and unusual requests. */
+/** Runs examples/billing as examples/billing/README.md does, and with killed workers and unusual requests. */
 import assert from "node:assert/strict";
 import { execFile, execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -50,7 +50,7 @@ test("one command runs the service, and Ctrl-C leaves nothing behind", { skip: s
   await shows(/charge-/);
   sh(cancel);
   await shows(/ended/);
-  const page = read("docs/start/billing.md").replaceAll("charge-5f0c81d2", /charge-\w+/.exec(sh(show))[0]);
+  const page = read("examples/billing/README.md").replaceAll("charge-5f0c81d2", /charge-\w+/.exec(sh(show))[0]);
   const [printed, shown] = blocksIn(page).filter(({ language }) => language === "text");
   assert.equal(sh(show), shown.text);
   await eventually(
@@ -213,7 +213,7 @@ describe("the billing service", { skip }, () => {
   });
 
   test("finds and erases a customer's tasks of all types, with the page's commands", async () => {
-    const [list, erase] = read("docs/start/billing.md").match(/^quorate task (list|erase) .*/gm);
+    const [list, erase] = read("examples/billing/README.md").match(/^quorate task (list|erase) .*/gm);
     const run = async (line: string, id: string) => {
       const words = line.replace("=ada", `=${id}`).split(" ").slice(1);
       return (await node([join(root, "bin/quorate"), ...words], system.env)).stdout;

@@ -1,4 +1,4 @@
-/** Plants a bug in the library for each command of docs/start/methods.md, and checks that the command reports a wrong result. */
+/** Plants a bug in the library for each command of examples/methods/README.md, and checks that the command reports a wrong result. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { FAULTS } from "./methods-faults.ts";

@@ -1,4 +1,4 @@
-/** Small bugs in the library, each of which a command of docs/start/methods.md must report as a wrong result. */
+/** Small bugs in the library, each of which a command of examples/methods/README.md must report as a wrong result. */
 import type { Patch } from "../simulation/mutation/mutant.ts";
 
 export interface Fault {

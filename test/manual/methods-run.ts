@@ -1,4 +1,4 @@
-/** Runs a command of docs/start/methods.md. */
+/** Runs a command of examples/methods/README.md. */
 import assert from "node:assert/strict";
 import { globSync, mkdtempSync, readdirSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";

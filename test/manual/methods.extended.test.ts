@@ -1,10 +1,10 @@
-/** Runs each command of docs/start/methods.md, and compares its output with the block that follows it. */
+/** Runs each command of examples/methods/README.md, and compares its output with the block that follows it. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { DEMOS, missingFor, runDemo } from "./methods-run.ts";
 import { blocksIn, read } from "./page.ts";
 
-const blocks = blocksIn(read("docs/start/methods.md"));
+const blocks = blocksIn(read("examples/methods/README.md"));
 const shown = new Map(
   blocks.flatMap(({ language, text }, at) =>
     language === "sh" ? [[text.trim().replace("npm run example methods/", ""), blocks[at + 1].text] as const] : [],

@@ -15,7 +15,7 @@ export const root: string = dirname(dirname(dirname(fileURLToPath(import.meta.ur
 
 /** Returns the pages whose code is tested, relative to a checkout. */
 export function manualOf(checkout: string): readonly string[] {
-  return globSync(["README.md", "docs/**/*.md"], { cwd: checkout })
+  return globSync(["README.md", "docs/**/*.md", "examples/*/README.md"], { cwd: checkout })
     .filter((page) => !/^docs\/(internals|api)\//.test(page))
     .sort();
 }

@@ -6,19 +6,19 @@ import { read } from "./page.ts";
 const LISTS = [
   {
     name: "Workflows on PostgreSQL",
-    maxWords: 14_000,
+    maxWords: 32_000,
     needed: [
       ...["tutorial", "setup", "orms", "enqueueing", "exactly-once", "operations"].map((name) => `postgres/${name}`),
-      ...["tasks", "workers", "schedules"].map((name) => `jobs/${name}`),
-      "workflows/steps",
-      "workflows/lifecycle",
+      ...["tasks", "workers", "schedules", "limits", "labels"].map((name) => `jobs/${name}`),
+      ...["steps", "messages", "lifecycle"].map((name) => `workflows/${name}`),
+      "data/codecs",
       "start/testing",
       "start/production",
     ],
   },
   {
     name: "Jobs on PostgreSQL",
-    maxWords: 12_000,
+    maxWords: 20_000,
     needed: [
       ...["tasks", "workers", "schedules", "managing"].map((name) => `jobs/${name}`),
       "postgres/setup",
@@ -30,15 +30,13 @@ const LISTS = [
   },
 ];
 
-/** Counts the words of prose and tables, including inline code. Code blocks, comments and link targets are left out. */
+/** Counts everything on a page, including code and tables, as `wc -w` does. */
 function wordsOn(page: string): number {
-  const prose = page.replace(/^ *```[^]*?^ *```|<!--[^]*?-->|(?<=\])\([^)\s]+\)/gm, "");
-  return prose.split(/\s+/).filter((word) => /[\p{L}\p{N}]/u.test(word)).length;
+  return page.match(/\S+/g)?.length ?? 0;
 }
 
-test("only prose and tables count as words", () => {
-  const page = ["# One", "[two](a.md) `three`", "<!-- not run: a -->", "```ts", "a b", "```", "| four |", "| --- |"];
-  assert.equal(wordsOn(page.join("\n")), 4);
+test("code and tables count as words", () => {
+  assert.equal(wordsOn(["One [two](a.md)", "```ts", "a b", "```", "| c |"].join("\n")), 9);
 });
 
 for (const { name, maxWords, needed } of LISTS) {
@@ -57,6 +55,9 @@ for (const { name, maxWords, needed } of LISTS) {
     const total = counts.reduce((sum, count) => sum + count, 0);
     const table = pages.map((page, at) => `${counts[at]} ${page}`).join("\n");
     t.diagnostic(`${total} words`);
-    assert.ok(total <= maxWords, `the pages have ${total} words: move rare cases to a page outside the list\n${table}`);
+    assert.ok(
+      total <= maxWords,
+      `the pages have ${total} words: cut what is repeated, and do not split a page to pass\n${table}`,
+    );
   });
 }

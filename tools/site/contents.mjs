@@ -16,7 +16,14 @@ export const CONTENTS = [
   },
   {
     label: "Examples and deployment",
-    items: [["Example programs", "examples/README.md"], "deploy/README.md", "deploy/systemd/README.md"],
+    items: [
+      ["Example programs", "examples/README.md"],
+      "examples/methods/README.md",
+      "examples/bank/README.md",
+      "examples/billing/README.md",
+      "deploy/README.md",
+      "deploy/systemd/README.md",
+    ],
   },
   {
     label: "Internals",
