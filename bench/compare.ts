@@ -4,7 +4,7 @@
  */
 import { fork } from "node:child_process";
 import { once } from "node:events";
-import { existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { chmodSync, existsSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { parseArgs } from "node:util";
@@ -52,6 +52,8 @@ const selected = values.only?.split(",").map(findWorkload) ?? available.filter((
 const otherBuild = values.against === "peer" || values.against === "none" ? null : locateBuild(values.against);
 
 const scratch = mkdtempSync(join(tmpdir(), "quorate-compare-"));
+// PostgreSQL runs as its own user, and must reach its directory.
+chmodSync(scratch, 0o711);
 process.once("exit", () => rmSync(scratch, { recursive: true, force: true, maxRetries: 5 }));
 const build = locateBuild(values.package ?? (await installPacked(scratch)));
 await preparePrograms();
