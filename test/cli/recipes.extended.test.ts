@@ -1,6 +1,7 @@
 /** End-to-end tests of `semaphore`, `elect`, `counter` and read-write locks. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
+import { connect } from "../../src/index.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { type CommandOutcome, quorate, RunningCommand } from "./command.ts";
@@ -114,6 +115,26 @@ test("the highest-ranked candidate becomes leader, and the previous leader's com
   observer.signal("SIGINT");
   await observer.ended();
   await terminate(high);
+});
+
+test("counter add does not convert a counter that other clients keep busy", { timeout: 120_000 }, async () => {
+  await using stack = new AsyncDisposableStack();
+  const clients = await Promise.all([1, 2].map(async () => stack.use(await connect(cluster.endpoints))));
+  const [{ kv }] = clients;
+  const key = "counter/busy//value";
+  const { revision } = await kv.put(key, "0");
+  const stop = new AbortController();
+  const loops = clients.map(async (q) => {
+    while (!stop.signal.aborted) await q.counter("busy", { layout: "single" }).add();
+  });
+  for (let n = 0; n < 3; n++) await cli("counter", "add", "busy");
+  stop.abort();
+  await Promise.all(loops);
+  await kv.put(key, "-1");
+  for await (const { value } of kv.watch({ prefix: key }, { from: revision })) {
+    if (value === "-1") break;
+    assert.match(value, /^\d+$/);
+  }
 });
 
 test("a counter supports get, add and set, values beyond 64 bits, and concurrent additions", {
