@@ -68,6 +68,33 @@ for (const [name, codec] of Object.entries({
   structured: structured(),
   encrypted: encrypted({ keys }),
 })) {
+  test(`a skipped message says why, and a replay does not write it again: ${name}`, async (t) => {
+    const handler = async (_, task) => [await task.receive("n"), await task.receive("n")];
+    const { cluster, q, type, handle } = await setUp(t, handler, { messages, codec });
+    const rejections = async () =>
+      (await handle.status({ details: true })).pendingMessages.map(({ rejection }) => rejection);
+    const stored = async () =>
+      (await Array.fromAsync(q.kv.range({ prefix: "task/" }))).find(({ key }) => key.includes("/in/m/n/"));
+    await handle.send("n", "text");
+    await handle.send("unchecked", 1);
+    assert.deepEqual(await rejections(), [undefined, undefined]);
+    type.start();
+    await cluster.advance(10_000);
+    const expected = [
+      'the value of "n" does not match the schema: Invalid input: expected number, received string',
+      undefined,
+    ];
+    assert.deepEqual(await rejections(), expected);
+    const before = await stored();
+    assert.equal(before.value.includes("received string"), name !== "encrypted");
+    await handle.send("n", 1);
+    await cluster.advance(10_000);
+    assert.deepEqual(await stored(), before);
+    await handle.send("n", 2);
+    assert.deepEqual(await handle.result(), [1, 2]);
+    assert.deepEqual(await rejections(), expected);
+  });
+
   test(`a worker refuses an invalid request, and keeps its value: ${name}`, async (t) => {
     const handler = async (isLast, task) => {
       const request = await task.receiveRequest("n");
@@ -79,6 +106,7 @@ for (const [name, codec] of Object.entries({
     for (const n of [1, 2]) {
       await assert.rejects(handle.request("n", "text", { id: "a" }), { ...INVALID, code: "REQUEST_REFUSED" });
       assert.deepEqual(await pendingOf(handle), ["quorate.refused a"]);
+      assert.match((await handle.status({ details: true })).pendingMessages[0].rejection, /received string/);
       assert.equal(await handle.request("n", n), n + 1);
     }
     assert.equal(await handle.result(), "text");

@@ -1,11 +1,12 @@
 /** A task's pending messages, and the form that sends one. */
 import { type ReactNode, useEffect, useId, useRef, useState } from "react";
 import type { TaskView } from "../../../src/dashboard/routes/task-details.ts";
-import type { TaskReference } from "../../../src/index.ts";
+import type { PendingMessage, TaskReference } from "../../../src/index.ts";
 import {
   Action,
   type ApiError,
   Card,
+  type Column,
   FormCard,
   formatCount,
   Notice,
@@ -15,6 +16,7 @@ import {
   Time,
   useReadOnly,
 } from "../../components/index.ts";
+import { Reason } from "./parts.tsx";
 import { isFinished } from "./task-state.tsx";
 
 interface Draft {
@@ -162,6 +164,27 @@ export function MessageForm({
   );
 }
 
+const REJECTION: Column<PendingMessage> = {
+  header: "Rejected because",
+  wide: true,
+  cell: ({ rejection }) => <Reason text={rejection} bad={rejection !== undefined} />,
+};
+
+/** Explains why a task still waits for a message that was sent. */
+export function RejectionNotice({ view }: { view: TaskView }): ReactNode {
+  const { names } = receivesOf(view);
+  const message = view.pendingMessages.findLast(({ name, rejection }) => rejection && names.includes(name));
+  if (message === undefined) return null;
+  const { name, rejection } = message;
+  return (
+    <Notice tone="warn">
+      <strong>Message rejected.</strong> The worker's schema has rejected a message {quoted(name)}. Send a valid value
+      with a new ID.
+      <Reason text={rejection} />
+    </Notice>
+  );
+}
+
 export function PendingMessages({ view: { pendingMessages, pendingCount } }: { view: TaskView }): ReactNode {
   return (
     <Card title="Pending messages">
@@ -177,6 +200,7 @@ export function PendingMessages({ view: { pendingMessages, pendingCount } }: { v
         columns={[
           { header: "Name", cell: ({ name }) => name },
           { header: "Message ID", cell: ({ id }) => <span className="mono message-id">{id}</span> },
+          ...(pendingMessages.some(({ rejection }) => rejection !== undefined) ? [REJECTION] : []),
           { header: "Sent", numeric: true, cell: ({ sentAt }) => <Time ms={sentAt} /> },
         ]}
       />

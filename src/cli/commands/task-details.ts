@@ -37,8 +37,9 @@ export function detailRows(details: TaskDetails<unknown>): string[][] {
     if (step.error) rows.push(...errorLines(step.error).map((line) => ["", line]));
   }
   rows.push(...rewinds.map(rewindRow));
-  for (const { name, id, sentAt } of details.pendingMessages ?? []) {
+  for (const { name, id, sentAt, rejection } of details.pendingMessages ?? []) {
     rows.push(["pending message", escapeText(`${jsonText(name)} sent ${timestamp(sentAt)}, ID ${jsonText(id)}`)]);
+    if (rejection !== undefined) rows.push(["", escapeText(`rejected: ${rejection}`)]);
   }
   for (const { attempt, startedAt, failedAt, error } of details.errors) {
     rows.push([`attempt ${attempt}`, `started ${timestamp(startedAt)}, failed ${timestamp(failedAt)}`]);

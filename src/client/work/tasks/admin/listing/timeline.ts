@@ -83,7 +83,11 @@ export async function readTimeline(
   const shown = stepsIn(data, { skipsDamaged: true }).filter(isInTimeline);
   const steps = await Promise.all(shown.map((step) => describe(typeContext, step, isOpen)));
   const late = isOpen || record.state === "failed" ? [] : await readLateMessages(typeContext, id, ctx);
-  const pendingMessages = [...new Map([...pendingIn(data), ...late].map((message) => [message.id, message])).values()];
+  const pending = new Map([...pendingIn(data), ...late].map((message) => [message.id, message]));
+  const pendingMessages = Array.from(pending.values(), ({ rejection, ...message }) => ({
+    ...message,
+    ...(rejection && { rejection: typeContext.codec.cipher.showText(rejection) }),
+  }));
   const parent = isOpen ? record.parent : history.parent;
   const rewinds = rewindsIn(data);
   const groups = (

@@ -29,6 +29,7 @@ import { hex } from "../../../../kv/ordered-ids.ts";
 import type { Effect } from "../task/effects.ts";
 import { chunkRangeOf } from "../task/large-value.ts";
 import { decodeValue, encodeJson, type StepKind, type TaskReference } from "../task/record.ts";
+import type { StoredText } from "../task/stored-text.ts";
 import type { StoredError, TaskError } from "../task/task-error.ts";
 import type { StoredEntry } from "./output-format.ts";
 
@@ -292,6 +293,8 @@ export interface Message {
   readonly sentAt: number;
   /** Set if `sentAt` is the time of a `tx.send`, whose message was stored later. */
   readonly viaSql?: true | undefined;
+  /** Why a worker's schema has last rejected it. It is only displayed: each run applies its own schema. */
+  readonly rejection?: StoredText | undefined;
   readonly value: ByteString;
 }
 
@@ -439,6 +442,8 @@ export interface PendingMessage {
   readonly id: string;
   /** In Unix milliseconds by the sender's clock. */
   readonly sentAt: number;
+  /** Set if a worker's schema in `messages` has rejected it: the reason. */
+  readonly rejection?: string;
 }
 
 /** Returns the unreceived messages, oldest first. Skips damaged ones, which must not keep a task from finishing. */
@@ -448,8 +453,8 @@ export function pendingIn(data: StepData): PendingMessage[] {
     .sort(([a], [b]) => PATHS.numberOf(a) - PATHS.numberOf(b))
     .flatMap(([path, stored]) => {
       try {
-        const { id, sentAt } = decodeItem<Message>(path, stored);
-        return [{ name: decodeURIComponent(path.split("/")[2] ?? ""), id, sentAt }];
+        const { id, sentAt, rejection } = decodeItem<Message>(path, stored);
+        return [{ name: decodeURIComponent(path.split("/")[2] ?? ""), id, sentAt, ...(rejection && { rejection }) }];
       } catch {
         return [];
       }

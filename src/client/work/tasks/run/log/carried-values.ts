@@ -9,10 +9,11 @@ import { hashOf } from "../../../encryption/secrets/format.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
 import { headsIn, MAX_PUBLISHED_BYTES, OUTPUTS, type StreamHead } from "../../format/steps/output-format.ts";
 import { isRequest } from "../../format/steps/request-format.ts";
-import { PATHS } from "../../format/steps/step-format.ts";
+import { decodeItem, encodeItem, type Message, PATHS } from "../../format/steps/step-format.ts";
 import { LOG_PREFIX, type TaskLog } from "../../format/task/log-format.ts";
 import { encodeJson, type Job, MAX_VALUE_BYTES } from "../../format/task/record.ts";
 import { replaceProgress } from "../../format/task/replacements.ts";
+import type { StoredText } from "../../format/task/stored-text.ts";
 import { reencryptText, reencryptValue, unlessUnreadable } from "../../store/reencryption.ts";
 import type { TaskCodec } from "../../store/task-codec.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -64,8 +65,13 @@ function reencryptAt(codec: TaskCodec, path: ByteString, stored: ByteString): By
     const lines = page.lines.map((line) => ({ ...line, message: reencryptText(codec, line.message) }));
     return encodeJson({ ...page, lines });
   }
-  const isItem = path.startsWith(PATHS.allMessages) || (path.startsWith(PATHS.messageIds) && isRequest(stored));
-  return isItem ? reencryptItem(codec, stored) : stored;
+  if (path.startsWith(PATHS.allMessages)) return reencryptMessage(codec, decodeItem<Message>(path, stored));
+  return path.startsWith(PATHS.messageIds) && isRequest(stored) ? reencryptItem(codec, stored) : stored;
+}
+
+function reencryptMessage(codec: TaskCodec, message: Message): ByteString {
+  const rejection = message.rejection && (reencryptText(codec, message.rejection) as StoredText);
+  return encodeItem({ ...message, rejection, value: reencryptValue(codec, message.value) });
 }
 
 function reencryptItem(codec: TaskCodec, stored: ByteString): ByteString {

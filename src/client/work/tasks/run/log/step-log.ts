@@ -204,18 +204,19 @@ export class StepLog {
     return values;
   }
 
-  /** Keeps a message from the receives of this run. It stays in the store. */
-  skip(path: ByteString): void {
+  /** Keeps a message from the receives of this run. It stays in the store, as `stored`. */
+  async skip(path: ByteString, stored: ByteString): Promise<void> {
     this.#skipped.add(path);
     this.mailboxPaths.delete(path);
+    if (stored !== this.data.get(path)) await this.put(new Map([[path, stored]]));
   }
 
-  /** Gives a message another name, atomically with `writes`. */
-  rename(path: ByteString, name: string, writes: StepWrites): Promise<void> {
+  /** Stores a message under another name, atomically with `writes`. */
+  rename(path: ByteString, name: string, stored: ByteString, writes: StepWrites): Promise<void> {
     this.#consumed.add(path);
     this.mailboxPaths.delete(path);
     const renamed = PATHS.message(name, PATHS.numberOf(path));
-    return this.put(new Map(writes).set(path, null).set(renamed, this.data.get(path) ?? ""));
+    return this.put(new Map(writes).set(path, null).set(renamed, stored));
   }
 
   /** Returns the value for the step of a call whose child has this result, after storing any chunks. */

@@ -9,8 +9,9 @@ import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { reasonOf } from "../../../../context/error-message.ts";
 import { hasCode } from "../../../../context/operation-context.ts";
 import { parseInput } from "../../../../kv/standard-schema.ts";
-import { decodeItem, type Message, type Step, valueOf } from "../../format/steps/step-format.ts";
+import { decodeItem, encodeItem, type Message, type Step, valueOf } from "../../format/steps/step-format.ts";
 import { checkSize, encodeJson } from "../../format/task/record.ts";
+import type { TaskCipher } from "../../store/task-cipher.ts";
 import { changesOf, storedOutput } from "../parsed-input.ts";
 import type { Actions, StepCalls, StepRunnerParts } from "../run-parts.ts";
 import type { Scheduler } from "../scheduler.ts";
@@ -21,6 +22,8 @@ import { refusalOf } from "./requests.ts";
 const REFUSED = "quorate.refused";
 /** A schema may quote the value. */
 const MAX_REASON_LENGTH = 2_000;
+/** The part that is stored with the message, where it counts toward no limit of the mailbox. */
+const MAX_REJECTION_LENGTH = 300;
 /** The `parsed` of a receive whose every replay applies the schema again. */
 const NOT_STORED = "";
 
@@ -69,8 +72,9 @@ export function messageActions(runner: MessageRunner, name: string, isRequest: b
       if (runner.isClosed || !runner.takesMessages) return;
       const reason = (error as Error).message.slice(0, MAX_REASON_LENGTH);
       warnInvalid(parts, { name, id: message.id, reason, isRequest });
-      if (!isRequest) return log.skip(path);
-      await log.rename(path, REFUSED, refusalOf(runner, step, message.id, reason));
+      const rejected = withRejection(codec.cipher, message, reason);
+      if (!isRequest) return await log.skip(path, rejected);
+      await log.rename(path, REFUSED, rejected, refusalOf(runner, step, message.id, reason));
       return scheduler.notify();
     }
     // The schema may have modified its argument.
@@ -83,6 +87,14 @@ export function messageActions(runner: MessageRunner, name: string, isRequest: b
     checkMessage: (step, path) => (path === passed?.path ? null : check(step, path)),
     parsedOf: (path) => (path === passed?.path ? passed.parsed : undefined),
   };
+}
+
+/** Keeps the ciphertext of an unchanged reason, so that a replay writes nothing. */
+function withRejection(cipher: TaskCipher, message: Message, reason: string): ByteString {
+  const start = reason.slice(0, MAX_REJECTION_LENGTH).replace(/\p{Surrogate}/gu, "");
+  const text = reason.length > MAX_REJECTION_LENGTH ? `${start}…` : start;
+  const isStored = message.rejection !== undefined && cipher.showText(message.rejection) === text;
+  return encodeItem(isStored ? message : { ...message, rejection: cipher.storeText(text) });
 }
 
 /** A codec that is made for the type's own values may refuse or distort the changes. The message is valid all the same. */
