@@ -27,7 +27,7 @@ export function ClusterPage(): ReactNode {
           <>
             <ClusterNotices cluster={cluster} />
             <ClusterStats cluster={cluster} />
-            <Charts cluster={cluster} />
+            {!cluster.withoutLogin && <Charts cluster={cluster} />}
             {cluster.database === undefined && <Members cluster={cluster} />}
           </>
         )}
@@ -64,11 +64,14 @@ export function Alarms({ cluster }: { cluster: ClusterView }): ReactNode {
 
 function ClusterNotices({ cluster }: { cluster: ClusterView }): ReactNode {
   if (cluster.database !== undefined) return null;
+  const down = cluster.members.filter(({ error }) => error !== null).map(({ name, id }) => name || id);
   return (
     <>
       {!cluster.members.some(({ id }) => id === cluster.leader) && (
         <Notice tone="bad">
           <strong>No leader.</strong> The cluster cannot accept writes until a majority of its members elect one.
+          {down.length > 0 && ` Unreachable: ${down.sort().join(", ")}.`}
+          {cluster.withoutLogin && " The members report no details without a login, which needs a leader."}
         </Notice>
       )}
       <Alarms cluster={cluster} />
@@ -89,14 +92,14 @@ function DatabaseStats({ database }: { database: NonNullable<ClusterView["databa
 
 export function MembersStat({ cluster }: { cluster: ClusterView }): ReactNode {
   const { members } = cluster;
-  const statuses = members.flatMap(({ status }) => status ?? []);
+  const responding = members.filter(({ id, status }) => status !== null || cluster.leaderless?.includes(id)).length;
   // Without any leader, the number that respond shows how far the cluster is from a quorum.
   const leaderless = cluster.leaderless?.length ?? 0;
-  const cutOff = leaderless < statuses.length ? leaderless : 0;
+  const cutOff = leaderless < responding ? leaderless : 0;
   return (
     <Stat
       label="Members"
-      value={`${statuses.length - cutOff} of ${members.length}`}
+      value={`${responding - cutOff} of ${members.length}`}
       tone={leaderless > 0 || members.some(({ error }) => error !== null) ? "warn" : "good"}
       hint={cutOff > 0 ? `${cutOff} more without a leader` : "responding"}
     />
@@ -105,6 +108,13 @@ export function MembersStat({ cluster }: { cluster: ClusterView }): ReactNode {
 
 export function ClusterStats({ cluster }: { cluster: ClusterView }): ReactNode {
   if (cluster.database !== undefined) return <DatabaseStats database={cluster.database} />;
+  if (cluster.withoutLogin)
+    return (
+      <Stats>
+        <Stat label="Leader" value="None" tone="bad" />
+        <MembersStat cluster={cluster} />
+      </Stats>
+    );
   const { members } = cluster;
   const leader = members.find(({ id }) => id === cluster.leader);
   const statuses = members.flatMap(({ status }) => status ?? []);
@@ -193,7 +203,7 @@ function Members({ cluster }: { cluster: ClusterView }): ReactNode {
             cell: ({ name, id }) => (
               <>
                 <strong>{name || "Not started"}</strong>
-                <div className="mono muted">{id}</div>
+                {id !== name && <div className="mono muted">{id}</div>}
               </>
             ),
           },

@@ -1,5 +1,5 @@
 import { hasCode } from "../errors.ts";
-import { connect, type Quorate, QuorateError } from "../index.ts";
+import { connect, type Quorate, QuorateError, type RemoteStore, type Store } from "../index.ts";
 import { HttpError } from "./http.ts";
 import type { Connection } from "./route.ts";
 import { type KeyRange, readWritableRanges } from "./write-permissions.ts";
@@ -7,6 +7,7 @@ import { type KeyRange, readWritableRanges } from "./write-permissions.ts";
 const RECHECK_MS = 2_000;
 const PERMISSIONS_MS = 30_000;
 const MIN_PROBE_MS = 5_000;
+const OUTAGE_MS = 3_000;
 
 /** One set of credentials (possibly none), its lazily connected client, and whether the cluster accepts it. */
 export class Identity {
@@ -88,9 +89,9 @@ export class Identity {
         return false;
       }
       // The store's own message would name the probe's key.
-      if (hasCode(error, "TIMEOUT")) {
+      if (hasCode(error, "TIMEOUT", "NO_LEADER")) {
         const problem = `the store did not respond in ${timeoutMs / 1_000} s: check that it is reachable and has a quorum`;
-        throw new HttpError(503, "TIMEOUT", problem);
+        throw new HttpError(503, "TIMEOUT", problem + (await this.#describeOutage()));
       }
       // PERMISSION_DENIED means that the credentials were accepted, because the cluster checks permissions only for
       // authenticated users.
@@ -98,6 +99,15 @@ export class Identity {
     }
     this.#acceptedAt = performance.now();
     return true;
+  }
+
+  /** A login needs a quorum, so a visitor who has none can learn only from its error which members are down. */
+  async #describeOutage(): Promise<string> {
+    const { store }: { store: Store & Partial<Pick<RemoteStore, "clusterStatus">> } = await this.client();
+    const status = await store.clusterStatus?.({ timeoutMs: OUTAGE_MS }).catch(() => undefined);
+    if (status?.withoutLogin !== true) return "";
+    const down = status.members.filter(({ error }) => error !== null).map(({ name, id }) => name || id);
+    return `. It has no leader, which a login needs${down.length > 0 ? `. Unreachable: ${down.join(", ")}` : ""}`;
   }
 }
 

@@ -120,7 +120,9 @@ async function readMembers(context: Context): Promise<Result> {
   const findings: Finding[] = [];
   const add = (subject: string, problem: string): number => findings.push({ subject, problem, graceMs: GRACE_MS });
   const hasLeader = leader !== null || members.some(({ status }) => status?.isLeader === true);
-  const uncontacted = members.filter(({ status, error }) => status === null && error === null).length;
+  const uncontacted = members.filter(
+    ({ id, status, error }) => status === null && error === null && !leaderless.includes(id),
+  ).length;
   const voters = members.filter(({ isLearner }) => !isLearner);
   const reachable = voters.filter(({ error }) => error === null).length;
   const hasMajority = 2 * reachable > voters.length;
@@ -221,6 +223,7 @@ async function checkSteps(context: Context): Promise<Result> {
     problem: name === null ? "is failing" : `has failed ${failures} times in the last hour`,
     count: failures,
     cause: causeOf(last.reason),
+    remedy: "Fix the cause. A task that still retries the step continues by itself, and a failed one needs a retry.",
     params: { type, id: last.id },
   }));
   if (isTruncated) return { findings, unknown: `only the first ${MAX_NAMES} task types were read` };

@@ -26,7 +26,9 @@ export const getCluster: Query<NoInput, ClusterView> = query({}, async (_input, 
     throw invalidArgument("this store does not report cluster status: use a client from connect() or start()");
   const readMs = await timeRead(context);
   const cluster = await store.clusterStatus(context.call);
-  const leaderless = cluster.members.filter(({ status }) => status?.errors.some((text) => text.includes("no leader")));
+  const leaderless = cluster.members.filter(({ status, error }) =>
+    cluster.withoutLogin ? error === null : status?.errors.some((text) => text.includes("no leader")),
+  );
   return { ...cluster, readMs, leaderless: leaderless.map(({ id }) => id) };
 });
 

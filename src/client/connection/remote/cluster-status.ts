@@ -1,10 +1,13 @@
 /** Lists the members of a cluster with the status that each one reports. Needs no quorum and writes nothing. */
 import type { Clock } from "../../../environment.ts";
 import * as methods from "../../../shared/wire/methods.ts";
+import { messageOf } from "../../context/error-message.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { Channel, Dialler } from "../channel.ts";
 import type { QuotaStatus } from "../store.ts";
 import { type Calls, metadataOf } from "./calls.ts";
+import type { Credentials } from "./credentials.ts";
+import { identify } from "./probe-cluster-ids.ts";
 
 /** What a member reports about itself. */
 export interface MemberStatus {
@@ -24,7 +27,7 @@ export interface MemberStatus {
 
 /** A member of the cluster. */
 export interface ClusterMember {
-  /** The member ID, in hexadecimal. */
+  /** The member ID, in hexadecimal. With `withoutLogin`, it can be the member's address. */
   readonly id: string;
   readonly name: string;
   readonly clientUrls: readonly string[];
@@ -40,11 +43,18 @@ export interface ClusterStatus {
   /** The leader's ID according to the members in the highest term, or null if they know no leader. */
   readonly leader: string | null;
   readonly members: readonly ClusterMember[];
+  /**
+   * Set if the client must log in, and cannot because no member has a leader. No member then has a `status`, and those
+   * without an `error` have responded. They are the members of the last call, or else the client's endpoints.
+   */
+  readonly withoutLogin?: true;
 }
 
 interface StatusDependencies {
   readonly calls: Calls;
+  readonly credentials: Pick<Credentials, "token">;
   readonly clock: Clock;
+  readonly diallers: readonly Dialler[];
   readonly diallerFor: ((clientUrl: string) => Dialler) | undefined;
 }
 
@@ -64,7 +74,59 @@ export async function readQuotaStatus(calls: Calls, ctx: OperationContext): Prom
   };
 }
 
-export async function readClusterStatus(
+export class ClusterStatusReader {
+  readonly #dependencies: StatusDependencies;
+  #lastMembers: readonly ClusterMember[] | undefined;
+
+  constructor(dependencies: StatusDependencies) {
+    this.#dependencies = dependencies;
+  }
+
+  async read(ctx: OperationContext): Promise<ClusterStatus> {
+    const leaderless = this.#dependencies.credentials.token === null ? await ctx.race(this.#readLeaderless(ctx)) : null;
+    if (leaderless !== null) return leaderless;
+    const status = await readWithToken(this.#dependencies, ctx);
+    this.#lastMembers = status.members;
+    return status;
+  }
+
+  /** A status needs a login, and a login needs a quorum. Returns null if a member may have a leader, or none responds. */
+  async #readLeaderless({ signal }: OperationContext): Promise<ClusterStatus | null> {
+    const options = { clock: this.#dependencies.clock, timeoutMs: MEMBER_TIMEOUT_MS, signal };
+    let mayHaveLeader = false;
+    const probe = async (dialler: Dialler): Promise<void> => {
+      const channel = await dialler.dial(MEMBER_TIMEOUT_MS, signal);
+      const report = await identify(dialler, channel, options).finally(() => channel.close());
+      mayHaveLeader ||= report?.hasLeader ?? true;
+    };
+    const members = await Promise.all(
+      (await this.#knownMembers()).map(async ({ diallers, ...member }): Promise<ClusterMember> => {
+        const error = await Promise.any(diallers.map(probe)).then(
+          () => null,
+          ({ errors: [first] }: AggregateError) => (first === undefined ? "it has not started" : messageOf(first)),
+        );
+        return { ...member, status: null, error };
+      }),
+    );
+    if (mayHaveLeader || members.every(({ error }) => error !== null)) return null;
+    return { leader: null, members, withoutLogin: true };
+  }
+
+  async #knownMembers(): Promise<(Omit<ClusterMember, "status" | "error"> & { diallers: readonly Dialler[] })[]> {
+    const { diallers, diallerFor } = this.#dependencies;
+    if (this.#lastMembers !== undefined && diallerFor !== undefined)
+      return this.#lastMembers.map((member) => ({ ...member, diallers: member.clientUrls.map(diallerFor) }));
+    const resolved = await Promise.all(
+      diallers.map(async (dialler) => (await dialler.resolve?.().catch(() => undefined)) ?? [dialler]),
+    );
+    return resolved.flat().map((dialler) => {
+      const { endpoint, address = endpoint } = dialler;
+      return { id: address, name: address, clientUrls: [endpoint], isLearner: false, diallers: [dialler] };
+    });
+  }
+}
+
+async function readWithToken(
   { calls, clock, diallerFor }: StatusDependencies,
   ctx: OperationContext,
 ): Promise<ClusterStatus> {

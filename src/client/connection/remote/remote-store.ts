@@ -53,7 +53,7 @@ import { BackgroundReads } from "./background-reads.ts";
 import { type CallKind, Calls, WRITE } from "./calls.ts";
 import { checkRequest } from "./check-request.ts";
 import { ClusterIdentity } from "./cluster-identity.ts";
-import { type ClusterStatus, readClusterStatus, readQuotaStatus } from "./cluster-status.ts";
+import { type ClusterStatus, ClusterStatusReader, readQuotaStatus } from "./cluster-status.ts";
 import {
   canBeSerializable,
   isCompareOnly,
@@ -104,7 +104,7 @@ export class RemoteStore implements ObservedStore {
   readonly #identity = new ClusterIdentity();
   readonly #verifier: ClusterVerifier;
   readonly #calls: Calls;
-  readonly #diallerFor: RemoteStoreOptions["diallerFor"];
+  readonly #clusterStatus: ClusterStatusReader;
   readonly #leases: Leases;
   readonly #watches: Watches;
   readonly #background = new BackgroundReads(this);
@@ -178,8 +178,9 @@ export class RemoteStore implements ObservedStore {
     const freshness = this.#freshness;
     this.#members = members;
     this.#routing = new LeaderRouting(members, verifier, clock);
-    this.#diallerFor = options.diallerFor;
     this.#calls = new Calls({ members, credentials, freshness, clock, random, limits, onRetry, stalls });
+    const { diallerFor } = options;
+    this.#clusterStatus = new ClusterStatusReader({ calls: this.#calls, credentials, clock, diallers, diallerFor });
     this.#leases = new Leases(this.#calls, clock, identity, (ctx) => this.#readRevision(identity.readableKey, ctx));
     this.#watches = new Watches({
       members,
@@ -298,8 +299,7 @@ export class RemoteStore implements ObservedStore {
 
   /** Lists the cluster's members and asks each for its status, at its advertised client URLs. Needs no quorum. */
   clusterStatus(options: CallOptions = {}): Promise<ClusterStatus> {
-    const access = { calls: this.#calls, clock: this.clock, diallerFor: this.#diallerFor };
-    return this.#withContext("cluster status", options, (ctx) => readClusterStatus(access, ctx));
+    return this.#withContext("cluster status", options, (ctx) => this.#clusterStatus.read(ctx));
   }
 
   /** @internal Calls a method that changes nothing, and that `Store` lacks. */
