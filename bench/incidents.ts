@@ -1,4 +1,4 @@
-/** Times one check for incidents, as the overview makes every 5 s, while finished tasks and sagas accumulate. */
+/** Times one check for incidents, as the overview makes every 5 s, while finished tasks and sagas accumulate. With `--failed`, the tasks fail. */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { connect as connectPostgres } from "../src/client/backends/postgres/index.ts";
@@ -15,7 +15,11 @@ const BATCH = 1_000;
 const OPTIONS = { timeoutMs: 60_000 };
 
 const { values } = parseArgs({
-  options: { tasks: { type: "string", default: "10000,100000" }, runs: { type: "string", default: "21" } },
+  options: {
+    tasks: { type: "string", default: "10000,100000" },
+    runs: { type: "string", default: "21" },
+    failed: { type: "boolean", default: false },
+  },
 });
 const sizes = values.tasks.split(",").map((size) => parseIntegerOption("tasks", size));
 const runs = parseIntegerOption("runs", values.runs);
@@ -33,8 +37,12 @@ console.log(table(rows));
 
 async function measure(store: string, open: () => Promise<Quorate>): Promise<void> {
   await using q = await open();
-  const type = q.tasks.define("report", (number: number) => number);
-  type.start({ concurrency: 256 });
+  const type = q.tasks.define(
+    "report",
+    (number: number) => (values.failed ? Promise.reject(new Error("declined")) : number),
+    { attempts: 1 },
+  );
+  type.start({ concurrency: 256 }).on("failed", () => undefined);
   const plan = saga<boolean>()
     .pivot()
     .step("ship", { run: (fails) => (fails ? Promise.reject(refused("closed")) : undefined) });
@@ -48,7 +56,7 @@ async function measure(store: string, open: () => Promise<Quorate>): Promise<voi
     while (stored < size) {
       const numbers = Array.from({ length: Math.min(BATCH, size - stored) }, () => stored++);
       const handles = await type.submitAll(numbers.map((input) => ({ input })));
-      await Promise.all(handles.map((handle) => handle.result()));
+      await Promise.allSettled(handles.map((handle) => handle.result()));
       await Promise.all(numbers.map((number) => q.kv.put(`saga/order//r/${number}`, finished)));
     }
     await using viewer = await open();

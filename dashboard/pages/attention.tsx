@@ -1,20 +1,25 @@
-/** The start of the overview: incidents, what could not be checked, and what explains a wait. */
-import type { ReactNode } from "react";
+/** The start of the overview: incidents, failed tasks, what could not be checked, and what explains a wait. */
+import { type ReactNode, useState } from "react";
 import type { Remark } from "../../src/dashboard/checks/result.ts";
 import type { Check } from "../../src/dashboard/routes/attention.ts";
 import { href, Notice, Time } from "../components/index.ts";
 import { usePolled } from "../live.ts";
 
 const INTERVAL_MS = 5_000;
+/** An incident takes three checks, and in an outage each waits 5 s for the store. */
+const PENDING_INTERVAL_MS = 1_000;
 const ROWS = 5;
 
 export function Attention({ hasOtherProblem }: { hasOtherProblem: boolean }): ReactNode {
-  const { data, error } = usePolled<readonly Check[]>("getOverview", { attention: true }, INTERVAL_MS);
+  const [wasPending, setWasPending] = useState(false);
+  const intervalMs = wasPending ? PENDING_INTERVAL_MS : INTERVAL_MS;
+  const { data, error } = usePolled<readonly Check[]>("getOverview", { attention: true }, intervalMs);
   const current = error === undefined ? data : undefined;
   const checks = current ?? [];
   const pending = checks.filter(({ findings }) =>
     findings.some(({ isRoutine, isIncident }) => !isRoutine && !isIncident),
   );
+  if (wasPending !== pending.length > 0) setWasPending(!wasPending);
   const isClear =
     pending.length === 0 &&
     checks.every(({ findings, unknown }) => unknown === null && !findings.some(({ isIncident }) => isIncident));
@@ -30,6 +35,9 @@ export function Attention({ hasOtherProblem }: { hasOtherProblem: boolean }): Re
           remarks={check.findings.filter(({ isIncident }) => isIncident)}
         />
       ))}
+      {checks.map((check) => (
+        <Remarks key={check.name} tone="warn" check={check} remarks={check.notes.filter(isFailure)} />
+      ))}
       <Unknown checks={checks} />
       {error && (
         <Notice tone="warn">
@@ -43,16 +51,25 @@ export function Attention({ hasOtherProblem }: { hasOtherProblem: boolean }): Re
         </Notice>
       )}
       {readable.length > 0 && isClear && !hasOtherProblem && (
-        <Notice tone="good">
+        <Notice tone={checks.some(({ notes }) => notes.some(isFailure)) ? "neutral" : "good"}>
           <strong>No incidents</strong> in {new Intl.ListFormat("en", { type: "disjunction" }).format(readable)}.
           {readable.length < checks.length && " What your role may not read is left out."}
         </Notice>
       )}
       {checks.map((check) => (
-        <Remarks key={check.name} tone="neutral" check={check} remarks={check.notes} />
+        <Remarks
+          key={check.name}
+          tone="neutral"
+          check={check}
+          remarks={check.notes.filter((note) => !isFailure(note))}
+        />
       ))}
     </section>
   );
+}
+
+function isFailure({ kind }: Remark): boolean {
+  return kind === "failed";
 }
 
 function Remarks({
@@ -60,14 +77,14 @@ function Remarks({
   check,
   remarks,
 }: {
-  tone: "bad" | "neutral";
+  tone: "bad" | "warn" | "neutral";
   check: Check;
   remarks: readonly (Remark & { readonly firstSeenAt?: number })[];
 }): ReactNode {
   if (remarks.length === 0) return null;
   const rows = remarks
     .toSorted((a, b) => Number(a.kind === "running") - Number(b.kind === "running"))
-    .map(({ subject, problem, cause, remedy, params, firstSeenAt }, at) => (
+    .map(({ subject, kind, problem, cause, remedy, params, firstSeenAt }, at) => (
       <div key={`${at} ${subject}`} className="remark">
         <a href={href(check.page, params)}>{subject}</a> {problem}.{" "}
         {firstSeenAt !== undefined && (
@@ -76,7 +93,11 @@ function Remarks({
             ).
           </span>
         )}
-        {cause && <p>Cause: {cause}</p>}
+        {cause && (
+          <p>
+            {kind === "failed" ? "Commonest reason" : "Cause"}: {cause}
+          </p>
+        )}
         {remedy && <p>Next step: {remedy}</p>}
       </div>
     ));

@@ -14,7 +14,7 @@ export function addIncidents(program: Command, terminal: Terminal): void {
   const command = program.command("incidents");
   setHelp(
     command,
-    "List the incidents that the dashboard's overview shows, with their causes and next steps, and then the paused backlogs and the longest running attempts, which are no incidents. It checks for 10 s, so that an election or a restart is not reported. Exits with 1 if there is an incident, or if a check has failed.",
+    "List the incidents that the dashboard's overview shows, with their causes and next steps, and then the tasks that failed in the last day, the paused backlogs and the longest running attempts, which are no incidents. It checks for 10 s, so that an election or a restart is not reported. Exits with 1 if there is an incident, or if a check has failed.",
     ["quorate incidents", "quorate incidents -w json"],
   );
   addClientOptions(command).action(() =>
@@ -72,10 +72,10 @@ function entryOf(check: string, { subject, kind, problem, count, cause, remedy, 
   };
 }
 
-function linesOf(label: string, { subject, problem, cause, remedy }: Entry): string[] {
+function linesOf(label: string, { subject, kind, problem, cause, remedy }: Entry): string[] {
   return [
     `${label}: ${subject} ${problem}.`,
-    ...(cause ? [`  Cause: ${cause}`] : []),
+    ...(cause ? [`  ${kind === "failed" ? "Commonest reason" : "Cause"}: ${cause}`] : []),
     ...(remedy ? [`  Next step: ${remedy}`] : []),
   ];
 }

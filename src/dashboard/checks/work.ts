@@ -1,4 +1,4 @@
-/** Checks each task type and queue. No read grows with the number of finished tasks, and an idle type takes one request. */
+/** Checks each task type and queue. Its reads are bounded however many tasks have finished, and an idle type takes one request. */
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import type { KeyRange } from "../../client/kv/list-and-watch.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../client/kv/multi-read.ts";
@@ -20,6 +20,7 @@ import type { Context } from "../route.ts";
 import { queueRow } from "../routes/queues.ts";
 import { MAX_COUNT, MAX_NAMES, mapBatched, namesOf } from "../routes/work-lists.ts";
 import { findPostponed, type PostponedTasks, postponedRanges } from "./postponed.ts";
+import { recentFailures } from "./recent-failures.ts";
 import { amount, causeOf, type Finding, GRACE_MS, type Remark, type Result, wholeSeconds } from "./result.ts";
 
 /** A remark about a task type, which the caller names. */
@@ -77,26 +78,33 @@ async function checkType(name: string, context: Context): Promise<Result> {
     overrides: exists(prefixRange(keys.overrides)),
     paused: getOp(layout.paused, { countOnly: true }),
     cleanups: getPrefixOp(keys.failedCleanups, { keysOnly: true, limit: MAX_CLEANUPS, maxCount: 0 }),
+    failed: exists(prefixRange(keys.histories("failed"))),
     starts: getPrefixOp(keys.startTimes, { limit: MAX_CLAIMS, maxCount: 0 }),
     claims: getPrefixOp(keys.claims, { keysOnly: true, limit: MAX_CLAIMS, maxCount: 0 }),
   };
   const found = await readNamed(store, reads, ctx);
   const hasWaiting = found.waiting.some(({ count }) => count > 0);
-  const [postponed, cleanups, backlog, pausedKeys] = await Promise.all([
+  const [postponed, cleanups, failed, backlog, pausedKeys] = await Promise.all([
     findPostponed(
       typeContext,
       ranges.filter((_, at) => found.postponed[at]?.count !== 0),
       ctx,
     ),
     failedCleanups(typeContext, found.cleanups, ctx),
+    found.failed.count > 0 ? recentFailures(typeContext, ctx) : [],
     hasWaiting ? unservedTasks(typeContext, found.paused.count > 0, context, ctx) : [],
     hasWaiting && found.overrides.count > 0 ? pausedBacklogs(typeContext, ctx) : [],
   ]);
   const running = longestAttempt(typeContext, found.starts.kvs, found.claims.kvs);
-  const all = [...postponedFinding(typeContext, postponed), ...cleanups, ...backlog, ...pausedKeys, ...running].map(
-    (remark) => ({ subject: `Task type ${name}`, ...remark, params: { type: name, ...remark.params } }),
-  );
-  const isNote = ({ kind }: Remark): boolean => kind === "paused" || kind === "running";
+  const all = [
+    ...postponedFinding(typeContext, postponed),
+    ...cleanups,
+    ...failed,
+    ...backlog,
+    ...pausedKeys,
+    ...running,
+  ].map((remark) => ({ subject: `Task type ${name}`, ...remark, params: { type: name, ...remark.params } }));
+  const isNote = ({ kind }: Remark): boolean => kind === "failed" || kind === "paused" || kind === "running";
   return { findings: all.filter((remark) => !isNote(remark)), notes: all.filter(isNote), unknown: null };
 }
 

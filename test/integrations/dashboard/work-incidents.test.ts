@@ -225,16 +225,53 @@ scenario(
     );
     type.start({ concurrency: 50 }).on("failed", () => undefined);
     const cost = countKeysRead(viewer.store);
-    const keysAfter = async (count) => {
-      await type.submitAll(inputs(count).map(({ input }) => ({ input })));
+    const keysAfter = async (count, inputOf) => {
+      await type.submitAll(inputs(count).map(({ input }) => ({ input: inputOf(input) })));
       await sleep(70_000);
       cost.keys = 0;
       assert.deepEqual(incidentsIn(await checkOnce(viewer)), []);
       return cost.keys;
     };
-    assert.equal(await keysAfter(3), await keysAfter(300));
+    assert.equal(await keysAfter(3, (n) => n), await keysAfter(200, (n) => 1 + (n % 2)));
+    // Failed tasks are sampled. The sample ends with a whole transaction, which has those of at most 50 handlers.
+    const sampled = await keysAfter(210, () => 0);
+    assert.ok((await keysAfter(300, () => 0)) < sampled + 50);
   },
 );
+
+scenario("tasks that failed in the last day are a note, with the commonest reason", async ({ t, q, viewer, sleep }) => {
+  let isBroken = true;
+  const fail = (n) => Promise.reject(new NonRetryableError(n < 2 ? "out of stock" : `card ${n} was declined`));
+  const type = q.tasks.define("order", (n) => isBroken && fail(n));
+  const run = async (tasks) => {
+    const worker = type.start({ concurrency: 50 }).on("failed", () => undefined);
+    await type.submitAll(tasks);
+    await sleep(5_000);
+    await worker[Symbol.asyncDispose]();
+  };
+  const failures = async () => {
+    const checks = await checkOnce(viewer);
+    assert.deepEqual(incidentsIn(checks), []);
+    return checks.flatMap(({ notes }) => notes.map((note) => `${sentence(note)}: ${note.cause}`)).join();
+  };
+  await run(inputs(5));
+  assert.match(await failures(), /^Task type order has 5 tasks that failed in the last day: .*card \d was declined$/);
+  for (const { clock } of [q.store, viewer.store]) {
+    const wallClock = clock.wallClock.bind(clock);
+    t.mock.method(clock, "wallClock", () => wallClock() + 86_400_000);
+  }
+  assert.equal(await failures(), "");
+  await run([{ input: 0, id: "a" }]);
+  assert.match(await failures(), /has 1 task that failed in the last day: .*out of stock$/);
+  isBroken = false;
+  await type.handle("a").retry();
+  assert.equal(await failures(), "");
+  await run([]);
+  isBroken = true;
+  await run(inputs(130).map(({ input }) => ({ input })));
+  // The statistics include the task that was retried.
+  assert.match(await failures(), /has at least 131 tasks that failed in the last day: .*was declined$/);
+});
 
 scenario("a stuck saga needs no search, and one of release 0.10 is found by an occasional one", async (world) => {
   const { t, q, viewer, sleep, watch } = world;
