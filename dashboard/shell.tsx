@@ -3,7 +3,7 @@ import { Component, type ReactNode, useEffect, useRef, useState } from "react";
 import type { SessionInfo } from "../src/dashboard/protocol.ts";
 import { messageOf } from "./api.ts";
 import { ReadOnly } from "./components/action.tsx";
-import { Badge, Empty, type Live, Notice } from "./components/index.ts";
+import { Badge, Empty, type Live, Loaded, Notice } from "./components/index.ts";
 import { Toasts } from "./components/toast.tsx";
 import { Brand, PageIcon } from "./icons.tsx";
 import { useIsStoreDown } from "./live.ts";
@@ -82,7 +82,13 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
         <ReadOnly value={data === undefined || !mayWrite(data, path, params)}>
           <Toasts>
             <ErrorBoundary key={path} query={query}>
-              {current ? <current.Page /> : <Empty title="Page not found">Choose a page in the menu.</Empty>}
+              {error?.status === 403 ? (
+                <Loaded live={{ error }}>{() => null}</Loaded>
+              ) : current ? (
+                <current.Page />
+              ) : (
+                <Empty title="Page not found">Choose a page in the menu.</Empty>
+              )}
             </ErrorBoundary>
           </Toasts>
         </ReadOnly>

@@ -108,6 +108,16 @@ export function Code({ children }: Children): ReactNode {
   return <pre tabIndex={0}>{children}</pre>;
 }
 
+/** A name that wraps after its separators, rather than in a word. */
+export function Name({ text }: { text: string }): ReactNode {
+  return [...text.split(/(?<=[/:._])/).entries()].map(([at, part]) => (
+    <Fragment key={at}>
+      {at > 0 && <wbr />}
+      {part}
+    </Fragment>
+  ));
+}
+
 export function Time({ ms }: { ms: number | null | undefined }): ReactNode {
   const date = new Date(ms ?? Number.NaN);
   if (Number.isNaN(date.getTime())) return <span className="muted">–</span>;

@@ -89,7 +89,23 @@ function KeyList({ prefix }: { prefix: string }): ReactNode {
           </Card>
         )}
       </Loaded>
-      {live.error?.status === 403 && <Notice>Enter a key prefix that your role can read.</Notice>}
+      {live.error?.status === 403 && <Readable />}
     </Page>
+  );
+}
+
+function Readable(): ReactNode {
+  const { data = [] } = useLive("listReadable", {}, 30_000);
+  return (
+    <Notice>
+      Enter a key prefix that your role can read{data.length === 0 ? "." : ":"}
+      {data.map((params) => (
+        <div key={JSON.stringify(params)}>
+          <a className="mono" href={href("keys", params)}>
+            {formatName("key" in params ? params.key : params.prefix)}
+          </a>
+        </div>
+      ))}
+    </Notice>
   );
 }

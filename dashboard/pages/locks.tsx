@@ -8,6 +8,7 @@ import {
   formatCount,
   href,
   Loaded,
+  Name,
   navigate,
   Page,
   Pager,
@@ -81,7 +82,14 @@ function LockList({ kind }: { kind: LockKind }): ReactNode {
                 </Empty>
               }
               columns={[
-                { header: "Name", cell: ({ name }) => <a href={href(path, { kind, name })}>{name}</a> },
+                {
+                  header: "Name",
+                  cell: ({ name }) => (
+                    <a href={href(path, { kind, name })}>
+                      <Name text={name} />
+                    </a>
+                  ),
+                },
                 {
                   header: holder,
                   cell: ({ first, holders }) => (

@@ -80,12 +80,28 @@ function Work({ overview }: { overview: Overview }): ReactNode {
           {taskTypes === 0 ? "Queues" : queues === 0 ? "Tasks" : "Tasks and queues"}
         </a>
       </h2>
+      {taskTypes > 0 && <TypeNames overview={overview} />}
       <Totals overview={overview} />
       {taskTypes > 0 && <Activity />}
       {backlog.length > 0 && <Backlog overview={overview} />}
       {failures.length > 0 && <Failures overview={overview} />}
       {deadLetterQueues.length > 0 && <DeadLetters overview={overview} />}
     </>
+  );
+}
+
+function TypeNames({ overview: { typeNames, taskTypes } }: { overview: Overview }): ReactNode {
+  return (
+    <div className="muted type-names">
+      Types:{" "}
+      {typeNames.map((name, at) => (
+        <span key={name}>
+          {at > 0 && ", "}
+          <WorkLink kind="task" name={name} />
+        </span>
+      ))}
+      {taskTypes > typeNames.length && ` and ${formatCount(taskTypes - typeNames.length)} more`}
+    </div>
   );
 }
 

@@ -13,6 +13,7 @@ import {
   formatCount,
   formatDuration,
   href,
+  Name,
   Stat,
   Stats,
   Table,
@@ -129,7 +130,15 @@ export function UsageCards({
             page="sagas"
             section={sagas}
             columns={[
-              { header: "Type", cell: ({ kind, name }) => <a href={href("sagas", { kind })}>{name}</a> },
+              {
+                header: "Type",
+                cell: ({ kind, name, stuck, isLowerBound }) => (
+                  <>
+                    <a href={href("sagas", { kind })}>{name}</a>{" "}
+                    {stuck > 0 && <Badge tone="bad">{formatBounded(stuck, isLowerBound)} stuck</Badge>}
+                  </>
+                ),
+              },
               { header: "In progress", numeric: true, cell: (row) => formatBounded(row.inProgress, row.isLowerBound) },
             ]}
           />
@@ -168,11 +177,17 @@ function holderColumns(page: string, object: string, role: string): Column<Holde
   return [
     {
       header: object,
-      cell: ({ kind, name }) => <a href={href(page, page === "locks" ? { kind, name } : { name })}>{name}</a>,
+      cell: ({ kind, name }) => (
+        <a href={href(page, page === "locks" ? { kind, name } : { name })}>
+          <Name text={name} />
+        </a>
+      ),
     },
     {
       header: role,
-      cell: ({ holder, holders }) => `${holder ?? "None"}${holders > 1 ? ` and ${holders - 1} more` : ""}`,
+      cell: ({ holder, holders }) => (
+        <Name text={`${holder ?? "None"}${holders > 1 ? ` and ${holders - 1} more` : ""}`} />
+      ),
     },
     { header: "Waiting", numeric: true, cell: ({ waiters }) => formatCount(waiters) },
   ];

@@ -48,7 +48,7 @@ export function Activity({ type }: { type?: string }): ReactNode {
           return (
             <>
               <div>
-                {totals.join(", ")}.{" "}
+                {isEmpty ? "Nothing was reported in this period" : totals.join(", ")}.{" "}
                 <span className="muted">
                   {!isEmpty && `Each point covers ${formatDuration(bucketMs)}, and the dashed end is incomplete. `}
                   Workers report once a minute.

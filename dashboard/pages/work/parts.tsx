@@ -1,5 +1,5 @@
 /** Components shared by the queue, topic, task and schedule pages. */
-import type { ReactNode } from "react";
+import { type ReactNode, useState } from "react";
 import type { Payload } from "../../../src/dashboard/routes/payload.ts";
 import type { Rows, WorkerStatus } from "../../../src/dashboard/routes/work-lists.ts";
 import {
@@ -96,11 +96,22 @@ export function OneLine({ text }: { text: string | null }): ReactNode {
   );
 }
 
-/** An error's text. It wraps, because its cause is often at the end. */
+const REASON_PART = 250;
+
+/** An error's text. It wraps, and a long one is collapsed in the middle, because its cause is often at the end. */
 export function Reason({ text, bad }: { text: string | null | undefined; bad?: boolean }): ReactNode {
+  const [isExpanded, setExpanded] = useState(false);
+  const isCollapsed = !isExpanded && typeof text === "string" && text.length > 3 * REASON_PART;
   return (
     <div className="reason" data-tone={bad ? "bad" : undefined}>
-      {text ?? "–"}
+      {isCollapsed
+        ? `${text.slice(0, REASON_PART)} … ${text.slice(-REASON_PART)} `.replace(/\p{Surrogate}/gu, "")
+        : (text ?? "–")}
+      {isCollapsed && (
+        <button type="button" onClick={() => setExpanded(true)}>
+          Show all
+        </button>
+      )}
     </div>
   );
 }

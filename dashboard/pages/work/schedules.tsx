@@ -55,9 +55,14 @@ function Timing({ schedule }: { schedule: ScheduleRow }): ReactNode {
   );
 }
 
+function endOf({ bounds: { runs = 0, maxRuns = Infinity, endAt } = {} }: ScheduleRow): string {
+  if (runs >= maxRuns) return `: it has reached its maxRuns of ${maxRuns}`;
+  return endAt === undefined ? "" : `: no run is left before its endAt, ${dateIn(Number(endAt), "UTC")}`;
+}
+
 function NextRun({ schedule }: { schedule: ScheduleRow }): ReactNode {
   if (schedule.paused) return <Badge tone="warn">paused</Badge>;
-  if (schedule.next === null) return <span className="muted">never</span>;
+  if (schedule.next === null) return <span className="muted">never{endOf(schedule)}</span>;
   return (
     <>
       <div>{dateIn(schedule.next, (schedule.cron !== undefined && schedule.timeZone) || "UTC")}</div>

@@ -19,11 +19,11 @@ import {
   useReadOnly,
 } from "../../components/index.ts";
 import { ErrorChain } from "./error-chain.tsx";
-import { PayloadView } from "./parts.tsx";
+import { PayloadView, Reason } from "./parts.tsx";
 import { DependencyGraph } from "./task-graph.tsx";
 import { LabelLinks } from "./task-labels.tsx";
 import { TaskLog } from "./task-log.tsx";
-import { MessageForm, PendingMessages } from "./task-messages.tsx";
+import { MessageForm, PendingMessages, RejectionNotice } from "./task-messages.tsx";
 import { TaskOutputs } from "./task-outputs.tsx";
 import { asShown, isFinished, PauseEnd, StateBadge, stageLabel, TaskActions, WorkerLink } from "./task-state.tsx";
 import { Timeline } from "./task-timeline.tsx";
@@ -71,6 +71,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
       <Loaded live={live}>
         {(task) => (
           <>
+            <RejectionNotice view={task} />
             <div className="columns">
               <Summary type={type} task={task} />
               <Card title="Input" padded>
@@ -143,7 +144,7 @@ function Summary({ type, task }: { type: string; task: TaskView }): ReactNode {
           ["Waiting for", waitingFor(task)],
           ["Postponed", task.postponed && `${task.postponed.code}: ${task.postponed.message}`],
           ["Parent", task.parent && <TaskLink task={task.parent} />],
-          ["Reason", task.reason],
+          ["Reason", task.reason && <Reason text={task.reason} />],
           ["Attempts", attemptsOf(task)],
           ["Submitted", submittedAt && <Time ms={submittedAt} />],
           ["Due", task.waitingFor ? undefined : dueAt && <Time ms={dueAt} />],

@@ -52,7 +52,7 @@ export function SubmitPage({ type: given = "" }: { type: string | undefined }): 
       },
       done: ({ duplicate, warning }) =>
         duplicate
-          ? `Task ${id} was already submitted with this input. No other task was created.`
+          ? `Task ${id} was already submitted with this input. No other task was created, and its due time was not changed.`
           : `Submitted ${id}${warning === null ? "" : `, but ${warning}`}`,
     };
   };

@@ -10,6 +10,7 @@ import {
   Card,
   type Column,
   Empty,
+  formatBytes,
   formatCount,
   formatDuration,
   post,
@@ -90,6 +91,8 @@ export function Timeline(props: TimelineProps): ReactNode {
       cell: (step) =>
         step.omittedResultBytes === undefined ? (
           <Outcome step={step} />
+        ) : view.state === "done" || view.state === "cancelled" ? (
+          <span className="muted">Too large to keep ({formatBytes(step.omittedResultBytes)})</span>
         ) : (
           <LargeResult key={step.finishedAt} step={referTo(step)} bytes={step.omittedResultBytes} />
         ),

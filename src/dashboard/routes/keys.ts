@@ -1,8 +1,10 @@
 /** Routes for browsing and editing keys. Keys are sent in the encoding of `escaped-bytes.ts`. */
+import { prefixEnd } from "../../client/kv/requests.ts";
 import { type Entry, GrpcStatus, put, QuorateError, remove } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { type Action, action, type Query, query } from "../route.ts";
+import { bytesOf } from "../../shared/wire/byte-string.ts";
+import { type Action, action, type NoInput, type Query, query } from "../route.ts";
 import { escapeBytes, isPlainText, unescapeBytes } from "./escaped-bytes.ts";
 import { children, LISTING, type Listing, type Paged } from "./key-tree.ts";
 
@@ -40,6 +42,21 @@ export const listKeys: Query<Listing, Paged<{ key: string; metadata: KeyMetadata
       rows: rows.map(({ key, entry }) => ({ key: escapeBytes(key), metadata: entry && metadataOf(entry) })),
       next,
     };
+  },
+);
+
+/** For a user who may not list all keys. A range that is no prefix is left out. */
+export const listReadable: Query<NoInput, ({ key: string } | { prefix: string })[]> = query(
+  {},
+  async (_input, { q, call }) => {
+    const ranges = (await q.store.grantedRanges?.(call)) ?? [];
+    const distinct = new Map(ranges.map((range) => [JSON.stringify(range), range]));
+    return [...distinct.values()]
+      .filter(({ key, rangeEnd }) => rangeEnd === "" || rangeEnd === prefixEnd(key))
+      .map(({ key, rangeEnd }) => {
+        const name = escapeBytes(bytesOf(key));
+        return rangeEnd === "" ? { key: name } : { prefix: name };
+      });
   },
 );
 

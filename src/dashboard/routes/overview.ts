@@ -31,6 +31,8 @@ export interface Overview {
   /** The numbers of task types and of queues that the totals cover. */
   readonly taskTypes: number;
   readonly queues: number;
+  /** The first few. */
+  readonly typeNames: readonly string[];
   readonly waiting: number;
   /** The sum of `BacklogRow.backlog`. */
   readonly backlogTotal: number;
@@ -58,6 +60,7 @@ export interface Overview {
 
 const ROWS = 10;
 const OUTAGES = 3;
+const NAMES = 5;
 
 /** The page requests `attention` separately, because it needs the checks most when the totals cannot be read. */
 export const getOverview: Query<{ attention?: boolean; usage?: boolean }, Overview | Check[] | Usage> = query(
@@ -131,6 +134,7 @@ async function readTotals(context: Context): Promise<Overview> {
   return {
     taskTypes: types.length,
     queues: queues.length,
+    typeNames: types.slice(0, NAMES).map(({ name }) => name),
     waiting: total(all, "waiting"),
     backlogTotal: total(all, "backlog"),
     isBacklogLowerBound: all.some((row) => row.isBacklogLowerBound),

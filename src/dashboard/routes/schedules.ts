@@ -18,6 +18,7 @@ export type ScheduleRow = When & {
   readonly paused: boolean;
   readonly missed?: Missed;
   readonly overlap?: Overlap;
+  readonly bounds?: Schedule["bounds"];
   readonly key?: string;
   readonly priority?: number;
   readonly input: Payload | null;

@@ -31,6 +31,8 @@ export interface SagaSummary {
   readonly kind: "saga" | "tcc";
   readonly name: string;
   readonly inProgress: number;
+  /** Leaves out those that only lack a matching definition. */
+  readonly stuck: number;
   readonly isLowerBound: boolean;
 }
 
@@ -114,14 +116,15 @@ async function readSagas({ q: { store }, call }: Context): Promise<Usage["sagas"
   const summariesOf = async (kind: SagaSummary["kind"]): Promise<SagaSummary[]> => {
     const rows: SagaSummary[] = [];
     for await (const name of listNames(store, kind, call)) {
-      const live = getPrefixOp(`${kind}/${byteStringOfText(name)}//l/`, {
-        keysOnly: true,
-        limit: MAX_SAGA_KEYS,
-        maxCount: 0,
-      });
-      const { kvs, more } = (await readNamed(store, { live }, call)).live;
-      const inProgress = kvs.filter(({ key }) => /\/[af]$/.test(key)).length;
-      if (rows.push({ kind, name, inProgress, isLowerBound: more }) > ROWS) break;
+      const root = `${kind}/${byteStringOfText(name)}//`;
+      const reads = {
+        live: getPrefixOp(`${root}l/`, { keysOnly: true, limit: MAX_SAGA_KEYS, maxCount: 0 }),
+        stuck: getPrefixOp(`${root}s/`, { countOnly: true, maxCount: MAX_SAGA_KEYS }),
+      };
+      const { live, stuck } = await readNamed(store, reads, call);
+      const inProgress = live.kvs.filter(({ key }) => /\/[af]$/.test(key)).length;
+      const isLowerBound = live.more || stuck.count >= MAX_SAGA_KEYS;
+      if (rows.push({ kind, name, inProgress, stuck: stuck.count, isLowerBound }) > ROWS) break;
     }
     return rows;
   };
