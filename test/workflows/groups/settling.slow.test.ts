@@ -204,3 +204,13 @@ test("a group's keys are deleted once its parent is gone and no member is unfini
   assert.equal(groupKeys().length, 601);
   assert.deepEqual(await countsOf(imports.handle("kept")), counts({ done: 1, failed: 600 }));
 });
+
+test("a caller that waits for the parent is told that the members have no worker", async (t) => {
+  const emitWarning = t.mock.method(process, "emitWarning", () => undefined);
+  const { world, startParent, submit } = setUp();
+  startParent();
+  (await submit()).result().catch(() => undefined);
+  await world.advance(30_000);
+  const messages = emitWarning.mock.calls.map(({ arguments: [warning] }) => String(warning));
+  assert.match(messages.join("\n"), /which needs task "group:.*" of type "row".*no worker/);
+});

@@ -7,7 +7,7 @@ import { comparison } from "../../../kv/requests.ts";
 import { commitAll } from "../../storage/bulk.ts";
 import { keysOf } from "../format/child-outcome.ts";
 import { decodeRecord, isOpenValue } from "../format/task/format.ts";
-import { type Group, idOfMember, recountOps } from "../format/task/group-format.ts";
+import { type Group, memberIdAt, recountOps } from "../format/task/group-format.ts";
 import { unfinishedOp } from "../store/steps/groups.ts";
 
 const MEMBERS_PER_PAGE = 64;
@@ -15,8 +15,7 @@ const MEMBERS_PER_PAGE = 64;
 /** Tests the first unfinished members, and continues while it finds ended ones. The others come first sooner or later. */
 export async function repairCounts(store: Store, group: Group, ctx: OperationContext): Promise<void> {
   const keys = keysOf(group);
-  const idOf = ({ key }: KeyValue): string =>
-    idOfMember({ group: group.id, number: key.slice(key.lastIndexOf("/") + 1) });
+  const idOf = ({ key }: KeyValue): string => memberIdAt(group.id, key);
   const recordOf = (kv: KeyValue): ByteString => keys.record(idOf(kv));
   for (;;) {
     const { open } = await readNamed(store, { open: unfinishedOp(group, { limit: MEMBERS_PER_PAGE }) }, ctx);

@@ -3,16 +3,18 @@
 import { type CallerScope, callerScopes } from "../../../../context/guesses/caller-scope.ts";
 import type { OperationContext } from "../../../../context/operation-context.ts";
 import { monitorWait, type WaitCause } from "../../../../context/stuck-waits.ts";
-import { readKeys } from "../../../../kv/multi-read.ts";
+import { readKeys, readNamed } from "../../../../kv/multi-read.ts";
 import type { SharedLimit } from "../../../handlers/shared-limit.ts";
 import { unservedCause } from "../../../handlers/wait-causes.ts";
 import { countWorkers } from "../../../handlers/worker-registry.ts";
 import { decodeRecord } from "../../format/task/format.ts";
+import { memberIdAt } from "../../format/task/group-format.ts";
 import type { TaskReference } from "../../format/task/record.ts";
 import { recipientTypeOf } from "../../format/task/sending-task.ts";
 import { FIRST_SENDING_RELEASE } from "../../legacy/releases.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { readOpenHistory } from "../../store/history.ts";
+import { readGroups, unfinishedOp } from "../../store/steps/groups.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { storedTypeLimits } from "../../store/type-usage.ts";
 import { readStatus } from "./status.ts";
@@ -105,13 +107,28 @@ async function readNeeds(
   if (kv === undefined || record?.state !== "open") return [];
   const status = await readStatus(typeContext, id, kv, ctx.callOptions(), () => Promise.resolve(false));
   if (status?.stage === "ready") return "handler";
-  if (status?.state === "waiting") return status.waitingFor?.flatMap(({ child }) => child ?? []) ?? [];
+  if (status?.state === "waiting") {
+    const calls = status.waitingFor?.filter(({ kind }) => kind === "call") ?? [];
+    const children = calls.flatMap(({ child }) => child ?? []);
+    if (children.length === calls.length) return children;
+    const needs = [...children, ...(await firstMembers(typeContext, id, ctx))];
+    return needs.length > 0 ? needs : "worker";
+  }
   if (status?.state !== "blocked") return [];
   if (status.by === "limits") return "worker";
   const { after = [] } = await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true });
   const records = await readRecords(store, after.slice(0, MAX_DEPENDENCIES), ctx);
   const open = after.filter((_, at) => records[at]?.state === "open");
   return open.length > 0 ? open : "worker";
+}
+
+/** Returns the first unfinished member of each of a task's groups. */
+async function firstMembers(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<TaskReference[]> {
+  const groups = (await readGroups(typeContext, id, ctx)) ?? [];
+  const { open } = await readNamed(typeContext.store, { open: groups.map((group) => unfinishedOp(group)) }, ctx);
+  return groups.flatMap(
+    (group, at) => open[at]?.kvs.map(({ key }) => ({ type: group.type, id: memberIdAt(group.id, key) })) ?? [],
+  );
 }
 
 /** Whether this client has all handlers that the type can run, and each of them waits for a task of the type. */

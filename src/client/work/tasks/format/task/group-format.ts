@@ -81,6 +81,11 @@ export function idOfMember({ group, number }: Member): string {
   return memberPrefixOf(group) + number;
 }
 
+/** Returns the ID of the member that a key under `TaskKeys.members` counts. */
+export function memberIdAt(group: string, key: ByteString): string {
+  return idOfMember({ group, number: key.slice(-DIGITS) });
+}
+
 /** An application may reuse a member's ID in another type. That type has no such group, so `recountOps` changes nothing. */
 export function memberOf(id: string): Member | undefined {
   const [, group, number] = (isGroupId(id) && MEMBER_ID.exec(id)) || [];

@@ -138,7 +138,7 @@ export class GroupCalls {
     const { parts, host } = this.#runner;
     const { typeContext, delivery } = parts;
     const reason = await whyGroupsWait(typeContext, type.typeContext, { signal: delivery.signal });
-    if (reason === null) return false;
+    if (reason === null || !this.#runner.mayStart) return false;
     const subject = `task ${JSON.stringify(typeContext.type)}: group.add waits`;
     logOf(typeContext.store.clock).warnOnce(`${subject}, because ${reason}`, "QUORATE_WORKER_STALLED", subject, {
       taskType: typeContext.type,
@@ -164,6 +164,7 @@ export class GroupCalls {
       const key = idempotencyKey(step);
       if (!log.mailboxPaths.has(PATHS.outcome(key))) {
         const group = await this.#open(named);
+        if (!runner.mayStart) return;
         const wait: GroupWait = { group, id: delivery.value.id, path: PATHS.step(step), key };
         const put = putOp(typeContext.keys.groupWait(group.id, key), encodeJson(wait));
         const writing = log.writeWith(step, (operations) => delivery.write([...operations, put]).then(() => true));

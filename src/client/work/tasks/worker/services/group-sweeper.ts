@@ -13,7 +13,7 @@ import { batchesOf, changeKeys } from "../../../storage/bulk.ts";
 import { scanRange } from "../../admin/listing/record-scan.ts";
 import { cancelAllWithDescendants } from "../../admin/repair/cancel-descendants.ts";
 import { keysOf } from "../../format/child-outcome.ts";
-import { decodeHead, type Group, idOfMember } from "../../format/task/group-format.ts";
+import { decodeHead, type Group, memberIdAt } from "../../format/task/group-format.ts";
 import type { Signal } from "../../format/task/keys.ts";
 import { repairCounts } from "../../legacy/member-counts.ts";
 import { CheckLoop } from "../../store/check-loop.ts";
@@ -98,10 +98,16 @@ export class GroupSweeper implements Service {
     const prefix = typeContext.keys.members(id, "open");
     const scan = scanRange(typeContext.store, prefixRange(prefix), { keysOnly: true }, () => ctx.callOptions());
     for await (const { kvs } of scan) {
-      const ids = kvs.map(({ key }) => idOfMember({ group: id, number: key.slice(prefix.length) }));
+      const ids = kvs.map(({ key }) => memberIdAt(id, key));
       for (const batch of batchesOf(ids, TASKS_PER_CHANGE)) {
         if (!this.#stops.has(id)) return false;
-        await cancelAllWithDescendants(typeContext, batch, () => true, ctx, Promise.resolve.bind(Promise));
+        await cancelAllWithDescendants(
+          typeContext,
+          batch,
+          () => true,
+          ctx,
+          async (task) => task,
+        );
       }
     }
     const compare = [comparison(stop.key, { modRevision: stop.modRevision })];
