@@ -1,5 +1,5 @@
 # Reads a file of `quorate backup`, and prints each reason against moving the given task types to another store.
-# It changes nothing. See docs/operations/moving-task-types.md in the quorate package.
+# It changes nothing. See docs/operations/moving.md in the quorate package.
 #
 #   jq -nr -f check.jq BACKUP --args TYPE...
 

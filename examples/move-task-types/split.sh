@@ -1,6 +1,6 @@
 #!/bin/bash
 # Copies task types, with their tasks and schedules, to an empty store, and then DELETES them from the old one.
-# Stop the application first, and read docs/operations/moving-task-types.md in the quorate package.
+# Stop the application first, and read docs/operations/moving.md in the quorate package.
 #
 #   bash split.sh OLD NEW TYPE...
 #

@@ -1,4 +1,4 @@
-/** Places each tenant on one of several stores, permanently. Copy this file: docs/operations/sharding.md explains it. */
+/** Places each tenant on one of several stores, permanently. Copy this file: docs/operations/scaling.md explains it. */
 import { put, type Quorate, QuorateError, rendezvous } from "quorate";
 
 const REFRESH_MS = 5_000;

@@ -1,4 +1,4 @@
-/** Moves one store of docs/operations/sharding.md while its handlers run. An unhandled rejection fails the test. */
+/** Moves one store of docs/operations/scaling.md while its handlers run. An unhandled rejection fails the test. */
 import assert from "node:assert/strict";
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";

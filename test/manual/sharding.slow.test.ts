@@ -1,4 +1,4 @@
-/** The `Stores` class of docs/operations/sharding.md, on simulated clusters. */
+/** The `Stores` class of docs/operations/scaling.md, on simulated clusters. */
 // Needs its own process: it loads a copy of the recipe from a temporary project.
 import assert from "node:assert/strict";
 import { copyFileSync, rmSync } from "node:fs";

@@ -31,7 +31,7 @@ describe("a PostgreSQL password function", { skip: missing(POSTGRES) }, () => {
 
   test("works as in the manual, without a warning", async () => {
     using warnings = warningsWith("QUORATE_POSTGRES_PARAMETER");
-    const { text } = codeOn("docs/postgres/connections.md").find(({ source }) =>
+    const { text } = codeOn("docs/postgres/operations.md").find(({ source }) =>
       source.text.includes("password:"),
     ).source;
     const body = text

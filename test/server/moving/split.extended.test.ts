@@ -1,4 +1,4 @@
-/** Runs the scripts of docs/operations/moving-task-types.md as they are installed, on members and on PostgreSQL. */
+/** Runs the scripts of docs/operations/moving.md as they are installed, on members and on PostgreSQL. */
 import assert from "node:assert/strict";
 import { execFile } from "node:child_process";
 import { cpSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
@@ -343,7 +343,7 @@ test("the scripts refuse wrong arguments and missing tools before they do anythi
 });
 
 test("the manual's commands name the installed scripts, and the package includes them", () => {
-  const commands = blocksIn(read("docs/operations/moving-task-types.md")).map(({ text }) => text);
+  const commands = blocksIn(read("docs/operations/moving.md")).map(({ text }) => text);
   assert.deepEqual(commands.join("").match(/\S+\.(jq|sh)\b/g), [`${INSTALLED}/check.jq`, `${INSTALLED}/split.sh`]);
   assert.ok(JSON.parse(read("package.json")).files.includes("examples/move-task-types"));
 });
