@@ -6,7 +6,7 @@ import { read } from "./page.ts";
 const LISTS = [
   {
     name: "Workflows on PostgreSQL",
-    maxWords: 32_000,
+    maxWords: 27_500,
     needed: [
       ...["tutorial", "setup", "orms", "enqueueing", "exactly-once", "operations"].map((name) => `postgres/${name}`),
       ...["tasks", "workers", "schedules", "limits", "labels"].map((name) => `jobs/${name}`),
@@ -18,7 +18,7 @@ const LISTS = [
   },
   {
     name: "Jobs on PostgreSQL",
-    maxWords: 20_000,
+    maxWords: 15_000,
     needed: [
       ...["tasks", "workers", "schedules", "managing"].map((name) => `jobs/${name}`),
       "postgres/setup",
