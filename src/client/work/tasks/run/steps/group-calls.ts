@@ -144,7 +144,11 @@ export class GroupCalls {
       taskType: typeContext.type,
       taskId: delivery.value.id,
     });
-    const error = new QuorateError("UNSUPPORTED", GrpcStatus.failedPrecondition, `group.add waits, because ${reason}`);
+    const error = new QuorateError(
+      "FAILED_PRECONDITION",
+      GrpcStatus.failedPrecondition,
+      `group.add waits, because ${reason}`,
+    );
     host.postpone(error, OLDER_WORKER_RECHECK_MS);
     return true;
   }
