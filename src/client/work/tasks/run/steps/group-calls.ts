@@ -5,7 +5,7 @@ import { logOf } from "../../../../../shared/arguments/warning.ts";
 import { byteStringOfText } from "../../../../../shared/wire/byte-string.ts";
 import { putOp } from "../../../../kv/requests.ts";
 import { isRefusal } from "../../../../session/errors.ts";
-import { type AddCursor, groupsIn } from "../../format/steps/added-items.ts";
+import { type AddCursor, cursorPathOf, groupsIn } from "../../format/steps/added-items.ts";
 import { idempotencyKey, PATHS, type Step, stepName } from "../../format/steps/step-format.ts";
 import {
   type Group,
@@ -70,6 +70,7 @@ export class GroupCalls {
       caller: "group.add",
       resetsAttempts: given?.resetsAttempts,
       check: () => (options = checkStep("group.add", read, given)),
+      onMatch: (_: unknown, found: Step | undefined) => this.#checkSameGroup(named, name, found),
       checkNew: () => checkNewStep("group.add", read, given),
       start: (step: Step, call: Call) => this.#startAdd(named, step, call, read, options),
     };
@@ -77,6 +78,20 @@ export class GroupCalls {
     this.#adding.set(promise, named.name);
     promise.whenSettled(() => this.#adding.delete(promise));
     return promise;
+  }
+
+  /** Fails the task if a deploy has moved a stored `add` to another group, whose counts would lack its members. */
+  #checkSameGroup({ name, type }: NamedGroup, add: string, found: Step | undefined): void {
+    const { parts, host } = this.#runner;
+    if (found === undefined || !parts.log.data.has(cursorPathOf(found))) return;
+    // A cancelled task only needs its cleanups.
+    if (this.#groups.get(name)?.type === type.typeContext.type || host.runState.stage === "replaying") return;
+    const group = `${JSON.stringify(name)} of the type ${JSON.stringify(type.typeContext.type)}`;
+    this.#runner.onError(
+      invalidArgument(
+        `group.add(${JSON.stringify(add)}): an earlier run has added its members to another group than ${group}; restore the group's name and type, and retry the task`,
+      ),
+    );
   }
 
   async #startAdd(
