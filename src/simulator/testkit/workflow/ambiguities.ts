@@ -4,6 +4,7 @@ import { hasCode, OperationContext } from "../../../client/context/operation-con
 import { checkRetry } from "../../../client/work/tasks/admin/repair/retry.ts";
 import { uncertainOwner } from "../../../client/work/tasks/format/ambiguity.ts";
 import { StepPromise } from "../../../client/work/tasks/run/guesses/step-promise.ts";
+import type { TaskGroup } from "../../../client/work/tasks/run/workflow-context.ts";
 import type { TaskTypeContext } from "../../../client/work/tasks/store/type-context.ts";
 
 /**
@@ -15,6 +16,17 @@ export function watchOwners<Context extends { readonly signal: AbortSignal }>(
   report: (message: string) => void,
 ): Context {
   const open = new Map<unknown, string>();
+  const watch = <T>(name: unknown, result: T): T => {
+    if (result instanceof StepPromise) {
+      open.set(result, String(name));
+      result.whenSettled(() => open.delete(result));
+    }
+    return result;
+  };
+  const watchAdds = (group: TaskGroup<unknown>): TaskGroup<unknown> => ({
+    ...group,
+    add: (...args) => watch(args[0], group.add(...args)),
+  });
   const get = (_: unknown, method: string | symbol): unknown => {
     const member: unknown = Reflect.get(task, method);
     if (typeof member !== "function") return member;
@@ -23,11 +35,8 @@ export function watchOwners<Context extends { readonly signal: AbortSignal }>(
       const isWrite = method === "effect" || method === "publish" || method === "append";
       if (isWrite && step !== undefined && !task.signal.aborted) report(uncertainOwner(method, args[0], step).message);
       const result: unknown = Reflect.apply(member, task, args);
-      if (method === "step" && result instanceof StepPromise) {
-        open.set(result, String(args[0]));
-        result.whenSettled(() => open.delete(result));
-      }
-      return result;
+      if (method === "group") return watchAdds(result as TaskGroup<unknown>);
+      return method === "step" ? watch(args[0], result) : result;
     };
   };
   return new Proxy<Context>(task, { get });

@@ -6,7 +6,7 @@
 import { AsyncLocalStorage } from "node:async_hooks";
 import { StepPromise } from "../../../client/work/tasks/run/guesses/step-promise.ts";
 import { WRAPPED } from "../../../client/work/tasks/run/steps/cleanup-pairs.ts";
-import type { RunningStep, TaskRequest } from "../../../client/work/tasks/run/workflow-context.ts";
+import type { RunningStep, TaskGroup, TaskRequest } from "../../../client/work/tasks/run/workflow-context.ts";
 import type { TaskContext } from "../../../client/work/tasks/store/task-context.ts";
 import { Observations } from "./observations.ts";
 import { type Execution, type Pins, pinnedOutcome, type Unreliability } from "./pins.ts";
@@ -15,11 +15,14 @@ import type { RepeatedEffect } from "./types.ts";
 import { shorten, show, snapshot } from "./values.ts";
 
 const WAIT_METHODS = new Set(["sleep", "receive", "receiveRequest"]);
+/** Their second argument is the function of a step. */
+const FUNCTION_METHODS = new Set(["step", "group.add"]);
 const STEP_METHODS = new Set([
   ...WAIT_METHODS,
-  "step",
+  ...FUNCTION_METHODS,
   "call",
   "spawn",
+  "group.settled",
   "publish",
   "append",
   "request.reply",
@@ -153,21 +156,30 @@ export class Trace implements Disposable {
         const isUnwinding = task.signal.aborted && !worker.isDead;
         return isUnwinding || this.#intercept(worker, scope, run, method, args);
       };
+      const afterCall = <T>(method: string, name: unknown, result: T): T => {
+        run.afterCall();
+        if (FUNCTION_METHODS.has(method) && result instanceof StepPromise)
+          this.sharedLock ??= run.sharedLockOf(result, String(name));
+        return result;
+      };
+      const traceGroup = (name: unknown, { add, settled }: TaskGroup<unknown>): TaskGroup<unknown> => ({
+        add: (...args) => (mayCall("group.add", args) ? afterCall("group.add", args[0], add(...args)) : never()),
+        settled: () => (mayCall("group.settled", [name]) ? afterCall("group.settled", name, settled()) : never()),
+      });
       const get = (_: unknown, method: string | symbol): unknown => {
         const member: unknown = Reflect.get(task, method);
         if (method === "attempt" || method === "state") run.maySkipSteps = true;
         if (method === "attempt" && this.plan.isVaried && !worker.isNext) return task.attempt + 1;
         if (typeof member !== "function" || typeof method !== "string") return member;
         return (...args: unknown[]): unknown => {
+          if (method === "group") return traceGroup(args[0], Reflect.apply(member, task, args));
           if (!mayCall(method, args)) return never();
           const caller = this.#scopes.getStore();
           if (caller?.kind === "inside") this.#observeOutput(caller, method, args);
           const successor = caller?.kind === "inside" ? run.successor : undefined;
           const forwarded: unknown = successor && Reflect.get(successor, method);
           const result: unknown = Reflect.apply(typeof forwarded === "function" ? forwarded : member, task, args);
-          run.afterCall();
-          if (method === "step" && result instanceof StepPromise)
-            this.sharedLock ??= run.sharedLockOf(result, String(args[0]));
+          afterCall(method, args[0], result);
           if (method === "receiveRequest" && result instanceof StepPromise) {
             interceptAnswers(result, (answer, value) => mayCall(answer, [args[0], value]));
           }
@@ -195,13 +207,14 @@ export class Trace implements Disposable {
     const [name, given] = args;
     const subject = `${method} ${typeof name === "string" ? JSON.stringify(name) : show(name)}`;
     const call = `${numbered(scope, subject)} of ${scope.label}`;
-    if ((method === "step" || method === "onCancel") && typeof given === "function") {
-      const body = run.register(method, call, given as StepFunction);
+    const isStep = FUNCTION_METHODS.has(method);
+    if ((isStep || method === "onCancel") && typeof given === "function") {
+      const body = run.register(isStep ? "step" : "onCancel", call, given as StepFunction);
       args[1] = async (step: RunningStep) => {
         const label = `${this.#identify(subject, step.key, scope.label)} of ${scope.label}`;
         const inside: Scope = { label, kind: "inside", counts: new Map(), key: step.key };
         const result = await this.#execute(worker, String(name), inside, () => body(this.#observing(step, inside)));
-        if (method === "step") run.onResult(call);
+        if (isStep) run.onResult(call);
         return result;
       };
       Object.assign(args[1] as StepFunction, { [WRAPPED]: given });
