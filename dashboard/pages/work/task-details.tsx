@@ -21,6 +21,7 @@ import {
 import { ErrorChain } from "./error-chain.tsx";
 import { PayloadView, Reason } from "./parts.tsx";
 import { DependencyGraph } from "./task-graph.tsx";
+import { TaskGroups } from "./task-groups.tsx";
 import { LabelLinks } from "./task-labels.tsx";
 import { TaskLog } from "./task-log.tsx";
 import { MessageForm, PendingMessages, RejectionNotice } from "./task-messages.tsx";
@@ -82,6 +83,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
                 )}
               </Card>
             </div>
+            {task.groups && <TaskGroups groups={task.groups} />}
             <MessageForm task={{ type, id }} view={task} requests={formRequests} />
             {task.pendingCount > 0 && <PendingMessages view={task} />}
             {task.progress && (

@@ -13,6 +13,12 @@ const NOUNS: Record<TaskWait["kind"], string> = {
 /** The library lists at most this many. */
 const MAX_WAITS = 16;
 
+/** A call without a child is a group's `settled()`. */
+function describeWait(wait: TaskWait): TaskWait & { readonly noun: string } {
+  if (wait.kind !== "call" || wait.child !== undefined) return { ...wait, noun: NOUNS[wait.kind] };
+  return { ...wait, noun: "group", name: wait.name.replace(/^settled: /, "") };
+}
+
 export function TaskLink({ task: { type, id }, label }: { task: TaskReference; label?: string }): ReactNode {
   return (
     <a href={href("tasks", { type, id })} title={`${type} ${id}`}>
@@ -24,9 +30,9 @@ export function TaskLink({ task: { type, id }, label }: { task: TaskReference; l
 export function Waits({ waits }: { waits: readonly TaskWait[] }): ReactNode {
   return (
     <ul className="waits">
-      {[...waits.entries()].map(([index, { kind, name, dueAt, child }]) => (
+      {[...waits.map(describeWait).entries()].map(([index, { kind, noun, name, dueAt, child }]) => (
         <li key={index}>
-          {NOUNS[kind]} <strong>{child ? <TaskLink task={child} label={name} /> : <bdi>{name}</bdi>}</strong>
+          {noun} <strong>{child ? <TaskLink task={child} label={name} /> : <bdi>{name}</bdi>}</strong>
           {dueAt !== undefined && (
             <span className="muted">
               , {kind === "sleep" || kind === "step" ? "ends" : "times out"} <Time ms={dueAt} />
@@ -61,5 +67,8 @@ export function mayHaveStepBackoff(waits: readonly TaskWait[] | undefined): bool
 
 /** Returns one line for a list of tasks. */
 export function summarizeWaits(waits: readonly TaskWait[]): string {
-  return `for ${waits.map(({ kind, name }) => `${NOUNS[kind]} ${name}`).join(", ")}`;
+  return `for ${waits
+    .map(describeWait)
+    .map(({ noun, name }) => `${noun} ${name}`)
+    .join(", ")}`;
 }

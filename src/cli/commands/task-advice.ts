@@ -3,6 +3,7 @@ import { randomUUID } from "node:crypto";
 import type { Command } from "commander";
 import { redactUrl } from "../../client/connection/redact-url.ts";
 import { setWording } from "../../client/work/tasks/admin/changes/client-wording.ts";
+import type { TaskGroupStatus } from "../../client/work/tasks/admin/listing/timeline.ts";
 import { type Remedy, reworded, type Wording } from "../../client/work/tasks/format/advice.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { type LibraryContext, withQuorate } from "../client-options.ts";
@@ -56,6 +57,11 @@ export function rewindOfFailed(command: Command, from: StepFlags): string {
   const choices = `--messages keep --id retry-${randomUUID().slice(0, 8)}`;
   const flags = ["--all --state failed --include-failed", ...filter, ...fromOf(from), choices];
   return commandLine(command, "rewind", [command.processedArgs[0]], flags);
+}
+
+/** Returns the command that lists the failed members of a group. */
+export function listOfFailed(command: Command, { type, prefix }: TaskGroupStatus): string {
+  return commandLine(command, "list", [type], ["--state failed", flag("--prefix", prefix)]);
 }
 
 function wordsOf(remedy: Remedy): readonly [subcommand: string, ...flags: string[]] {

@@ -67,6 +67,7 @@ export function labelRows({ labels }: Pick<TaskDetails<unknown>, "labels">): [st
 /** Describes the waits of a suspended task, as one item. Returns no item if there are none. */
 export function waitsText(waits: readonly TaskWait[] = []): string[] {
   const described = waits.map(({ kind, name, dueAt, child }) => {
+    if (kind === "call" && child === undefined) return `group ${jsonText(name.replace(/^settled: /, ""))}`;
     const until = dueAt === undefined ? "" : ` until ${timestamp(dueAt)}`;
     return `${WAIT_NOUNS[kind]} ${jsonText(name)}${child ? ` (${child.type}=${child.id})` : ""}${until}`;
   });

@@ -2,6 +2,7 @@
 
 import { type Command, Option } from "commander";
 import type { TaskDetails, TaskHolder, TaskStatus } from "../../client/work/tasks/admin/listing/status.ts";
+import { readGroupStatuses, type TaskTimeline } from "../../client/work/tasks/admin/listing/timeline.ts";
 import type { TaskHandle } from "../../client/work/tasks/handle.ts";
 import { readable, withoutUnreadable } from "../../client/work/tasks/readable.ts";
 import type { SubmitOptions } from "../../client/work/tasks/store/options/options.ts";
@@ -24,6 +25,7 @@ import { withTaskAdvice } from "./task-advice.ts";
 import { addTaskChanges } from "./task-changes.ts";
 import { detailRows, keyRows, labelRows, postponedText, waitsText, workerRows } from "./task-details.ts";
 import { addErase } from "./task-erase.ts";
+import { groupRows, groupText } from "./task-groups.ts";
 import { labelOption } from "./task-labels.ts";
 import { addLimits } from "./task-limits.ts";
 import { submitLines } from "./task-lines.ts";
@@ -242,32 +244,47 @@ function addResult(task: Command, terminal: Terminal): void {
 function addStatus(task: Command, terminal: Terminal): void {
   const command = addSingleTaskCommand(task, "status", "print a task's state").option(
     "--details",
-    "also print the input, timestamps, steps, pending messages, and each failed attempt's stack and cause",
+    "also print the input, timestamps, steps, pending messages, the command that lists a group's failed members, and each failed attempt's stack and cause",
   );
   setHelp(
     command,
     "Print a task's state (blocked, waiting, running, done, failed or cancelled), " +
-      "its attempts, what it waits for, and its progress, result or error. " +
+      "its attempts, what it waits for, its progress, result or error, and the counts of its groups. " +
       "Table and JSON output add its stage, key and labels, and the worker and start time of a running task.",
     ["quorate task status resize 17", "quorate task status resize 17 --details"],
   );
   addClientOptions(command).action((type: string, id: string, { details }: { readonly details?: boolean }) =>
     withTaskAdvice(terminal, command, async ({ q, print, format }) => {
       const handle = q.tasks.type<unknown, unknown>(type).handle(id);
-      if (details === true) return print(detailsOutput(type, id, withoutUnreadable(await handle.status({ details }))));
+      if (details === true)
+        return print(detailsOutput(command, type, id, withoutUnreadable(await handle.status({ details }))));
       const status = withoutUnreadable(await handle.status());
       const showsWorker = status.state === "running" && format !== "plain";
-      print(statusOutput(type, id, status, showsWorker ? (await handle.status({ details: true })).worker : undefined));
+      const worker = showsWorker ? (await handle.status({ details: true })).worker : undefined;
+      print(statusOutput(type, id, { ...status, ...(await readGroupStatuses(handle)) }, worker));
     }),
   );
 }
 
-function statusOutput(type: string, id: string, status: TaskStatus<unknown>, worker?: TaskHolder): Output {
+function statusOutput(
+  type: string,
+  id: string,
+  status: TaskStatus<unknown> & Pick<TaskTimeline, "groups">,
+  worker?: TaskHolder,
+): Output {
   const attempts = "attempts" in status ? String(status.attempts) : "";
   const row = [status.state, attempts, escapeText(detailOf(status))];
-  const added = [["stage", status.stage], ...workerRows(worker), ...keyRows(status), ...labelRows(status)] as const;
+  // They get a column of their own, because that of a done task's result is JSON.
+  const groups = status.groups === undefined ? [] : [["groups", status.groups.map(groupText).join("; ")] as const];
+  const added = [
+    ["stage", status.stage],
+    ...workerRows(worker),
+    ...keyRows(status),
+    ...labelRows(status),
+    ...groups,
+  ] as const;
   return {
-    plain: () => tabSeparated([row]),
+    plain: () => tabSeparated([[...row, ...groups.map(([, value]) => value)]]),
     table: () =>
       table(
         ["TYPE", "ID", "STATE", "ATTEMPTS", "MORE", ...added.map(([name]) => name.toUpperCase())],
@@ -281,12 +298,13 @@ function statusOutput(type: string, id: string, status: TaskStatus<unknown>, wor
   };
 }
 
-function detailsOutput(type: string, id: string, details: TaskDetails<unknown>): Output {
+function detailsOutput(command: Command, type: string, id: string, details: TaskDetails<unknown>): Output {
   const summary = escapeText(detailOf(details));
   const rows = [
     ["state", details.state],
     ...("attempts" in details ? [["attempts", String(details.attempts)]] : []),
     ...(summary === "" ? [] : [[details.state === "done" ? "result" : "summary", summary]]),
+    ...groupRows(command, details.groups),
     ...detailRows(details),
   ];
   return {

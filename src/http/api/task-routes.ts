@@ -1,6 +1,7 @@
 /** Submits, reads and cancels a task. */
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { TaskStatus } from "../../client/work/tasks/admin/listing/status.ts";
+import { readGroupStatuses } from "../../client/work/tasks/admin/listing/timeline.ts";
 import { rejectUnique } from "../../client/work/tasks/store/options/unique-options.ts";
 import { isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
 import { wholeJson } from "./json.ts";
@@ -69,6 +70,16 @@ export function checkExists(call: Call): Promise<void> {
   return readsOf(call).next("exists", call, async (signal) => void (await call.handle.status({ signal })));
 }
 
+const COUNT = { type: "integer" };
+const GROUP = responseSchema({
+  name: { type: "string" },
+  total: COUNT,
+  unfinished: COUNT,
+  done: COUNT,
+  failed: COUNT,
+  cancelled: COUNT,
+});
+
 export const STATUS: Route = {
   operationId: "getTask",
   method: "GET",
@@ -96,6 +107,7 @@ export const STATUS: Route = {
             oneOf: [{ $ref: "#/components/schemas/Error" }],
           },
           progress: { description: "An unfinished task's last report, if it can be sent whole." },
+          groups: { description: "The counts of each group's members, if it has groups.", type: "array", items: GROUP },
         },
       ),
     ],
@@ -132,6 +144,8 @@ function readStatus(call: Call): Promise<{ readonly isFinished: boolean; readonl
 
 async function statusReply({ handle, signal, errors }: Call, status: TaskStatus<unknown>): Promise<Reply> {
   const attempts = "attempts" in status ? status.attempts : undefined;
+  // Read after the status, so that the counts are no older than the outcome.
+  const { groups } = await readGroupStatuses(handle, { signal });
   const reply = (fields: object): Reply =>
     jsonReply(200, {
       type: handle.type,
@@ -139,6 +153,8 @@ async function statusReply({ handle, signal, errors }: Call, status: TaskStatus<
       state: status.state,
       attempts,
       postponed: status.postponed && publicPostponement(status.postponed),
+      // The caller may have no access to the members' type.
+      groups: groups?.map(({ type: _type, prefix: _prefix, ...shown }) => shown),
       result: null,
       error: null,
       ...fields,

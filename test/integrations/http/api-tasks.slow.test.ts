@@ -11,7 +11,8 @@ import { structured } from "../../../src/client/codec/index.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
 import { taskApi } from "../../../src/http/index.ts";
-import { callerOf, HEADERS, idle, refused, serve, TOKEN, working } from "./api-fixture.ts";
+import { COUNTS, GROUP, startJob } from "../../workflows/groups/shown.ts";
+import { callerOf, HEADERS, idle, q, refused, serve, TOKEN, working } from "./api-fixture.ts";
 
 test("the API does not start without authorization, or with unclear options", () => {
   const types = [idle()];
@@ -264,4 +265,13 @@ test("an encrypted type's results and errors are sent decrypted", async (t) => {
   for (const id of ["a", "b"]) await put(id, { input: "secret" });
   assert.equal((await outcome("a")).result, "secret");
   assert.equal((await outcome("b")).error.message, "Error: secret");
+});
+
+test("a status has the names and counts of the task's groups, and nothing else of their members", async (t) => {
+  const { row, imports } = await startJob(q);
+  const api = await serve(t, imports);
+  const groupOf = ({ groups }) => groups.find(({ name }) => name === GROUP);
+  assert.deepEqual(groupOf(await api.get("job")), { name: GROUP, ...COUNTS });
+  await row.cancelAll();
+  assert.deepEqual(groupOf(await api.outcome("job")), { name: GROUP, ...COUNTS, unfinished: 0, cancelled: 4 });
 });

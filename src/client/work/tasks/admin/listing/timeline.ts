@@ -1,5 +1,6 @@
 /** Reads the steps and the unreceived messages of a task for its status. */
-import { hasCode, type OperationContext } from "../../../../context/operation-context.ts";
+import type { CallOptions } from "../../../../connection/store.ts";
+import { hasCode, OperationContext } from "../../../../context/operation-context.ts";
 import { groupsIn } from "../../format/steps/added-items.ts";
 import { rewindsIn, type TaskRewind } from "../../format/steps/rewind-format.ts";
 import { MAX_SHOWN_BYTES } from "../../format/steps/step-archive.ts";
@@ -16,7 +17,7 @@ import {
 import { type Group, type GroupCounts, groupNameOf, memberPrefixOf } from "../../format/task/group-format.ts";
 import type { History, StepKind, TaskRecord, TaskReference } from "../../format/task/record.ts";
 import type { TaskError } from "../../format/task/task-error.ts";
-import { countMembers } from "../../store/steps/groups.ts";
+import { countMembers, readGroups } from "../../store/steps/groups.ts";
 import { readArchive, readerFor, readSteps } from "../../store/steps/read-steps.ts";
 import { readLateMessages } from "../../store/steps/unreceived.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -90,9 +91,7 @@ export async function readTimeline(
   }));
   const parent = isOpen ? record.parent : history.parent;
   const rewinds = rewindsIn(data);
-  const groups = (
-    await Promise.all(groupsIn(data.keys()).map((group) => describeGroup(typeContext, group, ctx)))
-  ).flat();
+  const groups = await describeGroups(typeContext, groupsIn(data.keys()), ctx);
   return {
     ...(steps.length > 0 && { steps }),
     ...(pendingMessages.length > 0 && { pendingMessages }),
@@ -100,6 +99,24 @@ export async function readTimeline(
     ...(groups.length > 0 && { groups }),
     ...(parent && { parent }),
   };
+}
+
+/** Reads only the `groups` of a timeline. A task that does not exist has none. */
+export async function readGroupStatuses(
+  { typeContext, id }: { readonly typeContext: TaskTypeContext; readonly id: string },
+  options: CallOptions = {},
+): Promise<Pick<TaskTimeline, "groups">> {
+  using ctx = new OperationContext(typeContext.store.clock, options);
+  const groups = await describeGroups(typeContext, (await readGroups(typeContext, id, ctx)) ?? [], ctx);
+  return groups.length > 0 ? { groups } : {};
+}
+
+async function describeGroups(
+  typeContext: TaskTypeContext,
+  groups: readonly Group[],
+  ctx: OperationContext,
+): Promise<TaskGroupStatus[]> {
+  return (await Promise.all(groups.map((group) => describeGroup(typeContext, group, ctx)))).flat();
 }
 
 async function describeGroup(

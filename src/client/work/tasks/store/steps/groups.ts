@@ -34,7 +34,7 @@ export async function readGroups(
     const data = await readArchive(typeContext, id, await readFinishedHistory(typeContext, id, record, ctx), ctx);
     const groups = groupsIn(data?.keys() ?? []);
     // A retry may have deleted the archive since the record was read.
-    if (groups.length > 0 || kv.modRevision === triedAt) return groups;
+    if (groups.length > 0 || record.state === "done" || kv.modRevision === triedAt) return groups;
     triedAt = kv.modRevision;
   }
 }
