@@ -34,6 +34,21 @@ function contend(resource: { run(use: () => Promise<void>): Promise<unknown> }):
   return Promise.all([resource.run(nothing), resource.run(nothing)]);
 }
 
+async function runGroup(parents: Quorate, members: Quorate): Promise<void> {
+  const parent = parents.tasks.define("parent", async (_: null, task) => {
+    const group = task.group("rows", parents.tasks.type<number, number>("member"));
+    await group.add("page", () => [{ input: 1 }]);
+    return (await group.settled()).done;
+  });
+  const handle = await parent.submit(null);
+  const workers = [parent.start(), members.tasks.define("member", (n: number) => n).start()];
+  // The root client outlasts the test, so its worker stops with the other.
+  void Promise.race(workers.map(({ ended }) => ended.catch(nothing))).then(() =>
+    Promise.allSettled(workers.map((worker) => worker.drain())),
+  );
+  assert.equal(await handle.result(), 1);
+}
+
 async function transact({ q, local }: Context, kv: Kv): Promise<void> {
   q.transactions.use(storeParticipant("other", local.kv));
   for (const protocol of ["2pc", "3pc"] as const) {
@@ -192,6 +207,12 @@ export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = 
     const handle = await parent.submit(1);
     for (const type of [parent, child]) background(type.start().ended);
     assert.equal(await handle.result(), 1);
+  },
+  "Workers of a group's parent": ({ q, root }) => runGroup(q, root),
+  "Workers of its members": async ({ q, root, age }) => {
+    await runGroup(root, q);
+    // The sweep looks for the parent.
+    await age();
   },
   Schedules: async ({ q, age, background }) => {
     await q.schedules.put("name", { everyMs: 1_800_000, task: "type", overlap: "skip" });
