@@ -145,7 +145,7 @@ export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = 
     await q.latch("name").set(1);
     await Promise.all([q.latch("name").wait(), q.latch("name").countDown()]);
   },
-  "Counter, high-rate counter": async ({ q }) => {
+  Counter: async ({ q }) => {
     await q.counter("name").add();
     await q.counter("name", { layout: "per-writer" }).add();
     await q.highRateCounter("name").add();
