@@ -165,8 +165,8 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
    * Takes an unfinished task back to the step `from`. That step and the later ones run again **with new idempotency keys**,
    * and their unfinished children are cancelled. A running attempt is fenced. Callers that wait for the task keep waiting.
    * With `includeFailed`, it also reopens a failed task.
-   * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if `from` matches no step, or several; `OUTCOME_UNKNOWN`, after
-   * which you should repeat the call with the same `id`
+   * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if `from` matches no step, or several; `FAILED_PRECONDITION` if
+   * it differs from `expected`; `OUTCOME_UNKNOWN`, after which you should repeat the call with the same `id`
    */
   rewind(options: TaskRewindOptions): Promise<TaskRewindResult> {
     return rewindTask(this.#typeContext, this.id, options, (ctx, run) => this.#orFromInbox(ctx, run));

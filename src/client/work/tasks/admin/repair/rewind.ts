@@ -36,8 +36,9 @@ import type { FindTask } from "../messages/mailbox.ts";
 import { readFailed, readFailedSteps, requireInput } from "./failed-task.ts";
 import { reopen } from "./reopen.ts";
 import { requireChildren } from "./retried-children.ts";
+import { type DryRun, dryRunResult, requireExpected } from "./rewind-expectation.ts";
 import { completeRewind, REWIND_GRACE_MS, stageRewind } from "./rewind-journal.ts";
-import { planRewind, type RewindChoices, type RewindPlan, type RewindReport } from "./rewind-plan.ts";
+import { planRewind, type RewindChoices, type RewindPlan } from "./rewind-plan.ts";
 import { stepSelector } from "./step-selector.ts";
 
 /** Options of `TaskHandle.rewind`. Unknown options are rejected. */
@@ -46,10 +47,12 @@ export interface TaskRewindOptions extends RewindChoices, CallOptions {
   readonly includeFailed?: boolean;
   /** Returns what the call would do, and writes nothing. */
   readonly dryRun?: boolean;
+  /** The result of a dry run. The rewind is refused if it would now affect other steps, messages or children. */
+  readonly expected?: TaskRewindResult;
 }
 
 /** The result of `TaskHandle.rewind`. Its lists are empty unless the outcome is `rewound`. */
-export interface TaskRewindResult extends RewindReport {
+export interface TaskRewindResult extends DryRun {
   /** `duplicate` means that the task has had a rewind with this `id`. A task that is `finished` or `cancelling` is unchanged. */
   readonly outcome: "rewound" | "duplicate" | "finished" | "cancelling";
 }
@@ -64,6 +67,7 @@ const REWIND: Spec<TaskRewindOptions> = {
   id: identifier,
   includeFailed: is.exactBoolean,
   dryRun: is.exactBoolean,
+  expected: dryRunResult,
   [STRICT]: true,
 };
 /** After this many plans that the task has outrun, it is stopped before its steps are read. */
@@ -168,6 +172,7 @@ class Rewind {
     // A crash in its last attempt may have hidden a step.
     const context = { late: steps.late, mayBeRunning: true, token, now: typeContext.store.clock.wallClock() };
     const { data, children: orphans, required, report } = planRewind(this.#id, steps.data, this.#options, context);
+    requireExpected(this.#id, this.#options.expected, report);
     await requireChildren(typeContext, this.#id, required, ctx);
     const result = { outcome: "rewound", ...report } as const;
     if (this.#options.dryRun) return result;
@@ -195,19 +200,22 @@ class Rewind {
     if (isCompleted !== false) return isCompleted && unchanged("finished");
     const [token, now] = [this.#newToken(), this.#typeContext.store.clock.wallClock()];
     const mayBeRunning = task.position !== "delay" || task.record.waits === undefined;
+    const [{ expected }, running] = [this.#options, mayBeRunning && { mayBeRunning }];
     let plan: RewindPlan;
     try {
       plan = planRewind(this.#id, data, this.#options, { late: null, mayBeRunning, token, now });
+      requireExpected(this.#id, expected, { ...plan.report, ...running });
     } catch (error) {
       // The steps are also missing if the task has just finished, or another call with this ID has discarded them.
       if (++this.#refusals < MAX_REFUSALS && (await this.#hasMoved(task.recordKv))) return null;
       throw error;
     }
     const result = { outcome: "rewound", ...plan.report } as const;
-    if (this.#options.dryRun) return result;
+    if (this.#options.dryRun) return { ...result, ...running };
     this.#outrunPlans += 1;
+    // An attempt that has stored a step meanwhile is not ended for a rewind that would then be refused.
     return await (task.position === "claimed"
-      ? this.#interrupt(task)
+      ? this.#interrupt(task, expected && isCurrent)
       : this.#apply(task, isCurrent, plan, token, result));
   }
 
@@ -224,7 +232,7 @@ class Rewind {
     const change = isAtomic
       ? restart(typeContext, task, now, stepOps(this.#root, [...work.writes, [idPath, token]]))
       : lock(typeContext, task, token);
-    const writing = this.#commit({ ...change, compare: [...change.compare, isCurrent] });
+    const writing = this.#commit(change, isCurrent);
     if (!(await this.#try(token, result, writing))) return null;
     if (isAtomic) return result;
     await stageRewind(typeContext, { id: this.#id, idPath, token }, work, this.#ctx);
@@ -232,13 +240,13 @@ class Rewind {
   }
 
   /** If this client stops now, the task continues after the delay as if its worker had handed it back. */
-  async #interrupt(task: Unfinished): Promise<null> {
+  async #interrupt(task: Unfinished, condition?: Compare): Promise<null> {
     const { store, layout } = this.#typeContext;
     const [count] = (await readKeys(store, [layout.attempts(task.record.messageId)], this.#ctx)).values();
     // Workers whose clocks are ahead of this client's claim the task again at once, until the delay exceeds the difference.
     const graceMs = REWIND_GRACE_MS * 2 ** Math.min(this.#endedClaims, MAX_DOUBLINGS);
     const dueMs = store.clock.wallClock() + graceMs + Math.ceil(2 * this.#readMs);
-    if (await this.#commit(interrupt(this.#typeContext, task, attemptCountOf(count), dueMs))) {
+    if (await this.#commit(interrupt(this.#typeContext, task, attemptCountOf(count), dueMs), condition)) {
       this.#outrunPlans = 0;
       if (task.position === "claimed") this.#endedClaims += 1;
     }
@@ -304,8 +312,9 @@ class Rewind {
     return (await readKeys(this.#typeContext.store, [key], this.#ctx)).get(key)?.modRevision !== modRevision;
   }
 
-  #commit(change: Change): Promise<boolean> {
-    return commit(this.#typeContext, [change], this.#ctx);
+  #commit(change: Change, condition: Compare | undefined): Promise<boolean> {
+    const compare = condition === undefined ? change.compare : [...change.compare, condition];
+    return commit(this.#typeContext, [{ ...change, compare }], this.#ctx);
   }
 
   #resultOf(token: ByteString): TaskRewindResult {
