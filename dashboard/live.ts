@@ -2,6 +2,7 @@
 import { useEffect, useState, useSyncExternalStore } from "react";
 import type { Input, Output, QueryName } from "../src/dashboard/protocol.ts";
 import { type ApiError, events, type Loose, request } from "./api.ts";
+import { isHeld, onHoldChange } from "./hold.ts";
 
 export interface Live<T> {
   /** The last result. It is kept while later requests fail. */
@@ -39,7 +40,10 @@ export function useIsStoreDown(): boolean {
   return useSyncExternalStore(onPolled, () => failingPolls.size > 0);
 }
 
-/** Polls a route, with at most one request in flight. Polling pauses while the tab is hidden. */
+/**
+ * Polls a route, with at most one request in flight. Polling pauses while the tab is hidden. While the page is held, only
+ * the first result, the first after an action, and errors are shown at once.
+ */
 export function usePolled<T>(name: string, input: unknown, intervalMs: number): Live<T> {
   const key = JSON.stringify([name, input]);
   const [state, setState] = useState<Live<T> & { key: string }>({ key });
@@ -47,6 +51,13 @@ export function usePolled<T>(name: string, input: unknown, intervalMs: number): 
     let timer: number | undefined;
     let quickPolls = 0;
     let current: AbortController | undefined;
+    let isAwaited = true;
+    let withheld: Live<T> | undefined;
+    const show = (result: Live<T>): void => {
+      withheld = undefined;
+      isAwaited = result.error !== undefined;
+      setState((last) => ({ key, data: last.key === key ? last.data : undefined, ...result }));
+    };
     const stop = (): void => {
       window.clearTimeout(timer);
       current?.abort();
@@ -58,7 +69,8 @@ export function usePolled<T>(name: string, input: unknown, intervalMs: number): 
       const settle = (result: Live<T>): void => {
         if (signal.aborted) return;
         setFailing(poll, result.error?.status === 503);
-        setState((last) => ({ key, data: last.key === key ? last.data : undefined, ...result }));
+        if (isHeld() && !isAwaited && result.error === undefined) withheld = result;
+        else show(result);
         const isQuick = quickPolls-- > 0 || result.error !== undefined;
         if (!document.hidden) timer = window.setTimeout(poll, isQuick ? Math.min(intervalMs, QUICK_MS) : intervalMs);
       };
@@ -69,13 +81,16 @@ export function usePolled<T>(name: string, input: unknown, intervalMs: number): 
     };
     const followAction = (): void => {
       quickPolls = QUICK_POLLS;
+      [isAwaited, withheld] = [true, undefined];
       poll();
     };
     poll();
+    const unsubscribe = onHoldChange(() => withheld && !isHeld() && show(withheld));
     events.addEventListener("refresh", followAction);
     document.addEventListener("visibilitychange", poll);
     return () => {
       stop();
+      unsubscribe();
       setFailing(poll, false);
       events.removeEventListener("refresh", followAction);
       document.removeEventListener("visibilitychange", poll);

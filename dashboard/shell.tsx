@@ -3,8 +3,10 @@ import { Component, type ReactNode, useEffect, useRef, useState } from "react";
 import type { SessionInfo } from "../src/dashboard/protocol.ts";
 import { messageOf } from "./api.ts";
 import { ReadOnly } from "./components/action.tsx";
+import { Confirmations } from "./components/confirmation.tsx";
 import { Badge, Empty, type Live, Loaded, Notice } from "./components/index.ts";
 import { Toasts } from "./components/toast.tsx";
+import { useIsHeld } from "./hold.ts";
 import { Brand, PageIcon } from "./icons.tsx";
 import { useIsStoreDown } from "./live.ts";
 import { LogOut } from "./login.tsx";
@@ -67,7 +69,7 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
         </nav>
         <footer>
           <div className="row">
-            {error || isStoreDown ? <Badge tone="bad">Offline</Badge> : data && <Badge tone="good">Live</Badge>}
+            {error || isStoreDown ? <Badge tone="bad">Offline</Badge> : data && <LiveBadge />}
             {(data?.readOnly || data?.writable?.length === 0) && <Badge tone="warn">Read-only</Badge>}
           </div>
           {data?.user && (
@@ -81,20 +83,26 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
       <main ref={main} tabIndex={-1}>
         <ReadOnly value={data === undefined || !mayWrite(data, path, params)}>
           <Toasts>
-            <ErrorBoundary key={path} query={query}>
-              {error?.status === 403 ? (
-                <Loaded live={{ error }}>{() => null}</Loaded>
-              ) : current ? (
-                <current.Page />
-              ) : (
-                <Empty title="Page not found">Choose a page in the menu.</Empty>
-              )}
-            </ErrorBoundary>
+            <Confirmations>
+              <ErrorBoundary key={path} query={query}>
+                {error?.status === 403 ? (
+                  <Loaded live={{ error }}>{() => null}</Loaded>
+                ) : current ? (
+                  <current.Page />
+                ) : (
+                  <Empty title="Page not found">Choose a page in the menu.</Empty>
+                )}
+              </ErrorBoundary>
+            </Confirmations>
           </Toasts>
         </ReadOnly>
       </main>
     </div>
   );
+}
+
+function LiveBadge(): ReactNode {
+  return useIsHeld() ? <Badge tone="warn">Held under the pointer</Badge> : <Badge tone="good">Live</Badge>;
 }
 
 function focusSearch(event: KeyboardEvent): void {

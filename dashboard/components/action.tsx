@@ -1,5 +1,6 @@
-import { createContext, type MouseEvent, type ReactNode, use, useEffect, useId, useRef, useState } from "react";
+import { createContext, type MouseEvent, type ReactNode, use, useState } from "react";
 import { describeFailure, messageOf } from "../api.ts";
+import { Ask } from "./confirmation.tsx";
 import { discardSecondClick } from "./double-click.ts";
 import { ShowToast } from "./toast.tsx";
 
@@ -24,6 +25,7 @@ interface ButtonProps {
   /** Makes it the primary button of its `FormCard`, which Enter activates. */
   readonly submits?: boolean;
   readonly disabled?: boolean;
+  readonly whyDisabled?: string;
 }
 
 /** `prepare` is for a question that needs a request first, such as a count. If it rejects, nothing is changed. */
@@ -31,10 +33,8 @@ type ActionProps<T> = ButtonProps & (Change<T> | { readonly prepare: () => Promi
 
 /** A button that changes something. A read-only dashboard does not show it. */
 export function Action<T>(props: ActionProps<T>): ReactNode {
-  // The props at the time of the click: polling must not change what the user is confirming.
-  const [pending, setPending] = useState<ButtonProps & Change<T>>();
   const [busy, setBusy] = useState(false);
-  const showToast = use(ShowToast);
+  const [showToast, ask] = [use(ShowToast), use(Ask)];
   if (useReadOnly()) return null;
 
   const perform = async ({ run, done, label }: ButtonProps & Change<T>): Promise<void> => {
@@ -52,9 +52,16 @@ export function Action<T>(props: ActionProps<T>): ReactNode {
   const start = async (): Promise<void> => {
     setBusy(true);
     try {
+      // The props at the time of the click: polling must not change what the user is confirming.
       const action = "prepare" in props ? { ...props, ...(await props.prepare()) } : { ...props };
       if (action.confirm === undefined) await perform(action);
-      else setPending(action);
+      else
+        ask({
+          label: action.label,
+          danger: action.danger,
+          text: action.confirm,
+          onConfirm: () => void perform(action),
+        });
     } catch (error) {
       showToast({ tone: "bad", text: `${props.label}: ${messageOf(error)}` });
     } finally {
@@ -68,63 +75,16 @@ export function Action<T>(props: ActionProps<T>): ReactNode {
     void start();
   };
   return (
-    <>
-      <button
-        type={props.submits ? "submit" : "button"}
-        className={props.primary || props.submits ? "primary" : undefined}
-        data-tone={props.danger ? "bad" : undefined}
-        disabled={props.disabled}
-        aria-disabled={busy || undefined}
-        onClick={click}
-      >
-        {props.label}
-      </button>
-      {pending && (
-        <Confirmation action={pending} onConfirm={() => void perform(pending)} onClose={() => setPending(undefined)} />
-      )}
-    </>
-  );
-}
-
-/** A native modal dialog traps focus, closes on Escape, and returns focus to its button. */
-function Confirmation<T>({
-  action,
-  onConfirm,
-  onClose,
-}: {
-  action: ButtonProps & Change<T>;
-  onConfirm: () => void;
-  onClose: () => void;
-}): ReactNode {
-  const dialog = useRef<HTMLDialogElement>(null);
-  const questionId = useId();
-  useEffect(() => dialog.current?.showModal(), [action]);
-  return (
-    <dialog
-      ref={dialog}
-      aria-label={action.label}
-      aria-describedby={questionId}
-      onClose={() => dialog.current?.open || onClose()}
+    <button
+      type={props.submits ? "submit" : "button"}
+      className={props.primary || props.submits ? "primary" : undefined}
+      data-tone={props.danger ? "bad" : undefined}
+      disabled={props.disabled}
+      title={props.disabled ? props.whyDisabled : undefined}
+      aria-disabled={busy || undefined}
+      onClick={click}
     >
-      <h2>{action.label}</h2>
-      <p id={questionId}>{action.confirm}</p>
-      <div className="row">
-        <button type="button" onClick={() => dialog.current?.close()}>
-          {action.label.startsWith("Cancel") ? "Go back" : "Cancel"}
-        </button>
-        <button
-          type="button"
-          className="primary"
-          data-tone={action.danger ? "bad" : undefined}
-          onClick={({ nativeEvent }) => {
-            discardSecondClick(nativeEvent);
-            dialog.current?.close();
-            onConfirm();
-          }}
-        >
-          {action.label}
-        </button>
-      </div>
-    </dialog>
+      {props.label}
+    </button>
   );
 }

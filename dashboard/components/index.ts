@@ -2,7 +2,7 @@
 export { ApiError, get, post, send } from "../api.ts";
 export * from "../format.ts";
 export { type Live, type Sample, useLive, useSamples } from "../live.ts";
-export { currentParams, href, navigate, useParams } from "../router.ts";
+export { currentParams, href, navigate, useEntryState, useParams } from "../router.ts";
 export { Action, type Change, useReadOnly } from "./action.tsx";
 export * from "./chart.tsx";
 export * from "./content.tsx";

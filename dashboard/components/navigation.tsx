@@ -1,6 +1,7 @@
 /** Paging, tabs and search within a page. */
 import { type ReactNode, useEffect, useState } from "react";
 import { formatBounded } from "../format.ts";
+import { useEntryState } from "../router.ts";
 
 export interface Paging<Cursor = string> {
   readonly cursor: Cursor | undefined;
@@ -11,17 +12,16 @@ export interface Paging<Cursor = string> {
   readonly skipTo: (cursor: Cursor) => void;
 }
 
-/** Tracks the current page of a paged list. Resets to the first page when `resetKey` changes. */
-export function usePager<Cursor = string>(resetKey = ""): Paging<Cursor> {
-  const [state, setState] = useState<{ resetKey: string; first?: Cursor; trail: readonly Cursor[] }>({
-    resetKey,
-    trail: [],
-  });
-  if (state.resetKey !== resetKey) setState({ resetKey, trail: [] });
+/**
+ * Tracks the current page of a paged list, and returns to it after Back. It starts at the first page when `list` changes,
+ * which must also differ between the lists of one page.
+ */
+export function usePager<Cursor = string>(list = ""): Paging<Cursor> {
+  const [state, setState] = useEntryState<{ first?: Cursor; trail: readonly Cursor[] }>(`pages ${list}`, { trail: [] });
   const { first, trail } = state;
   const setTrail = (next: readonly Cursor[]): void => setState({ ...state, trail: next });
   const skipTo = (cursor: Cursor): void =>
-    trail.length === 0 ? setState({ ...state, first: cursor }) : setTrail(trail.with(-1, cursor));
+    setState(trail.length === 0 ? { ...state, first: cursor } : { ...state, trail: trail.with(-1, cursor) }, false);
   return { cursor: trail.at(-1) ?? first, trail, setTrail, skipTo };
 }
 

@@ -9,27 +9,38 @@ export interface RowAction<Row> {
   readonly label: string;
   readonly danger?: boolean;
   readonly appliesTo?: (row: Row) => boolean;
-  readonly confirm: (count: number) => string;
+  readonly confirm: (count: number, rows: readonly Row[]) => string;
   readonly done: (count: number) => string;
-  /** Resolves to false if the row's state no longer allows the action. */
-  readonly run: (row: Row) => Promise<boolean>;
+  readonly run: (row: Row) => Promise<unknown>;
+}
+
+/** The rows as they were when they were ticked, which is what an action applies to. */
+export type Selection<Row> = readonly [rows: readonly Row[], select: (rows: readonly Row[]) => void];
+
+/** Call it beside the list's pager, so that the selection outlasts a change of page. It ends when `list` changes. */
+export function useSelection<Row>(list: string): Selection<Row> {
+  const [state, setState] = useState<{ list: string; rows: readonly Row[] }>({ list, rows: [] });
+  if (state.list !== list) setState({ list, rows: [] });
+  return [state.rows, (rows) => setState({ list, rows })];
 }
 
 interface SelectableProps<Row> extends TableProps<Row> {
   readonly rowName: (row: Row) => string;
+  readonly selection: Selection<Row>;
   readonly actions: readonly RowAction<Row>[];
 }
 
-const CHANGED = "It has changed since it was shown, or no longer exists.";
+const CHANGED = "It has changed since it was selected, or no longer exists.";
 
 /** Returns the reason for each row that failed. It handles one row at a time, so that replayed messages keep their order. */
 async function applyToEach<Row>(rows: readonly Row[], { run }: RowAction<Row>): Promise<Map<Row, string>> {
   const failures = new Map<Row, string>();
   for (const [at, row] of rows.entries()) {
     try {
-      if (!(await run(row))) failures.set(row, CHANGED);
+      await run(row);
     } catch (error) {
-      failures.set(row, error instanceof ApiError && error.status === 404 ? CHANGED : describeFailure(error));
+      const isChanged = error instanceof ApiError && (error.status === 404 || error.code === "CONFLICT");
+      failures.set(row, isChanged ? CHANGED : describeFailure(error));
       if (!(error instanceof ApiError && error.isDisconnected)) continue;
       // Each further row would wait for its own timeout.
       for (const skipped of rows.slice(at + 1)) failures.set(skipped, "Not attempted.");
@@ -40,20 +51,19 @@ async function applyToEach<Row>(rows: readonly Row[], { run }: RowAction<Row>): 
 }
 
 /**
- * A selected row that leaves the page stays at the end of the table, as it was last seen. In a read-only dashboard, it is a
+ * A selected row that leaves the page stays at the end of the table, as it was ticked. In a read-only dashboard, it is a
  * plain table.
  */
-export function SelectableTable<Row>({ rowName, actions, ...table }: SelectableProps<Row>): ReactNode {
+export function SelectableTable<Row>({ rowName, selection, actions, ...table }: SelectableProps<Row>): ReactNode {
   const { rows: pageRows, rowKey, columns } = table;
-  const [lastSeen, select] = useState<readonly Row[]>([]);
+  const [ticked, select] = selection;
   const [isBusy, setBusy] = useState(false);
   const [report, setReport] = useState<{ summary: string; failures: Map<Row, string> }>();
   if (useReadOnly()) return <Table {...table} />;
 
-  const latest = lastSeen.map((seen) => pageRows.find((row) => rowKey(row) === rowKey(seen)) ?? seen);
-  if (latest.some((row, at) => row !== lastSeen[at])) select(latest);
-  const rows = [...new Set([...pageRows, ...latest])];
-  const selected = rows.filter((row) => latest.includes(row));
+  const tickedAs = (row: Row): Row | undefined => ticked.find((each) => rowKey(each) === rowKey(row));
+  const rows = [...pageRows, ...ticked.filter((each) => !pageRows.some((row) => rowKey(row) === rowKey(each)))];
+  const selected = rows.flatMap((row) => tickedAs(row) ?? []);
 
   const perform = async (action: RowAction<Row>, targets: readonly Row[]): Promise<number> => {
     setReport(undefined);
@@ -75,8 +85,10 @@ export function SelectableTable<Row>({ rowName, actions, ...table }: SelectableP
           type="checkbox"
           aria-label={`Select ${rowName(row)}`}
           disabled={isBusy}
-          checked={selected.includes(row)}
-          onChange={({ target }) => select(target.checked ? [...selected, row] : selected.filter((one) => one !== row))}
+          checked={tickedAs(row) !== undefined}
+          onChange={({ target }) =>
+            select(target.checked ? [...selected, row] : selected.filter((one) => one !== tickedAs(row)))
+          }
         />
         <div>
           {column.cell(row)}
@@ -111,7 +123,7 @@ export function SelectableTable<Row>({ rowName, actions, ...table }: SelectableP
               type="checkbox"
               disabled={isBusy}
               checked={selected.length === rows.length}
-              onChange={({ target }) => select(target.checked ? rows : [])}
+              onChange={({ target }) => select(target.checked ? rows.map((row) => tickedAs(row) ?? row) : [])}
             />
             Select this page
           </label>
@@ -128,7 +140,8 @@ export function SelectableTable<Row>({ rowName, actions, ...table }: SelectableP
                 label={action.label}
                 danger={action.danger ?? false}
                 disabled={isBusy || targets.length === 0}
-                confirm={action.confirm(targets.length) + note}
+                whyDisabled={isBusy ? "" : "It applies to none of the selected rows."}
+                confirm={action.confirm(targets.length, targets) + note}
                 run={() => perform(action, targets)}
                 done={action.done}
               />

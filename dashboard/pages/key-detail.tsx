@@ -78,7 +78,7 @@ export function KeyDetail({ name, revision }: { name: string; revision: number }
               <Empty title="This key does not exist">It may have been deleted, or its lease may have expired.</Empty>
             </Card>
           ) : (
-            <Value entry={entry} />
+            <Value entry={entry} title={revision === 0 ? "Stored value" : `Value at revision ${revision}`} />
           )
         }
       </Loaded>
@@ -87,10 +87,10 @@ export function KeyDetail({ name, revision }: { name: string; revision: number }
   );
 }
 
-function Value({ entry }: { entry: KeyVersion }): ReactNode {
+function Value({ entry, title }: { entry: KeyVersion; title: string }): ReactNode {
   return (
     <div className="columns">
-      <Card title="Stored value" padded>
+      <Card title={title} padded>
         {entry.truncated && (
           <Notice tone="warn">
             This value is too large to show in full or edit here. Use quorate get and quorate put.

@@ -1,10 +1,19 @@
 /** The forms that create and edit a key. They store their text as it is, unless the user asks for escapes. */
 import { type ReactNode, useState } from "react";
+import type { Input, Output } from "../../src/dashboard/protocol.ts";
 import type { KeyVersion } from "../../src/dashboard/routes/keys.ts";
-import { Action, Checkbox, FormCard, Notice, navigate, post, useLive } from "../components/index.ts";
+import { Action, Checkbox, Code, FormCard, Notice, navigate, post, useLive } from "../components/index.ts";
 import { ESCAPES, escapedName, typedName } from "./key-names.ts";
 
 type Value = Pick<KeyVersion, "value" | "escaped">;
+
+const ALREADY_STORED = "The key already has this value.";
+
+async function save(input: Input<"putKey">, onSaved: () => void): Promise<Output<"putKey">> {
+  const result = await post("putKey", input);
+  onSaved();
+  return result;
+}
 
 function ValueFields({
   draft,
@@ -60,8 +69,8 @@ export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
           label="Create"
           submits
           disabled={name === ""}
-          run={() => post("putKey", { key, ...draft, revision: 0 }).then(() => navigate("keys", { key }))}
-          done="Key created"
+          run={() => save({ key, ...draft, revision: 0 }, () => navigate("keys", { key }))}
+          done={({ duplicate }) => (duplicate ? ALREADY_STORED : "Key created")}
         />
       </div>
     </FormCard>
@@ -95,7 +104,9 @@ export function KeyEditor({
     <FormCard title={revision === 0 ? "Creating the key again" : `Editing revision ${revision}`}>
       {latestRevision !== revision && (
         <Notice tone="warn">
-          The key changed after you started editing. Compare your draft with the stored value below.{" "}
+          The key changed after you started editing.{" "}
+          {latest === null ? "It was deleted." : `Compare your draft with its value at revision ${latest.revision}:`}
+          {latest && <Code>{latest.value}</Code>}{" "}
           <button type="button" onClick={() => setRevision(latestRevision)}>
             Keep my draft
           </button>
@@ -108,8 +119,8 @@ export function KeyEditor({
           label="Save"
           submits
           confirm={latestRevision === revision ? warning : undefined}
-          run={() => post("putKey", { key: name, ...draft, revision }).then(onClose)}
-          done="Key saved"
+          run={() => save({ key: name, ...draft, revision }, onClose)}
+          done={({ duplicate }) => (duplicate ? ALREADY_STORED : "Key saved")}
         />
         <button type="button" onClick={onClose}>
           Cancel

@@ -1,13 +1,11 @@
 import type { ReactNode } from "react";
-import type { SagaName } from "../../src/dashboard/routes/transactions.ts";
+import type { SagaName, SagaOffer, ShownSaga } from "../../src/dashboard/routes/saga-repairs.ts";
 import {
   Action,
   Badge,
   Card,
-  type Change,
   Empty,
   Facts,
-  get,
   href,
   Loaded,
   Page,
@@ -44,7 +42,7 @@ export function SagasPage(): ReactNode {
 
 function StuckSagas({ kind }: Pick<SagaName, "kind">): ReactNode {
   const pager = usePager(kind);
-  const live = useLive("listStuckSagas", { kind, cursor: pager.cursor }, 5_000);
+  const live = useLive("listStuckSagas", { kind, cursor: pager.cursor, withOffers: true }, 5_000);
   return (
     <Page title="Stuck sagas">
       <Tabs
@@ -78,7 +76,7 @@ function StuckSagas({ kind }: Pick<SagaName, "kind">): ReactNode {
                 { header: "Type", cell: ({ type }) => type },
                 { header: "Reason", cell: ({ reason }) => reason },
                 { header: "Started", cell: ({ startedAt }) => <Time ms={startedAt} /> },
-                { header: "Actions", cell: (saga) => actionButton(saga, saga.unmatched) },
+                { header: "Actions", cell: (saga) => <SagaAction saga={saga} offer={saga.offer} /> },
               ]}
             />
             <Pager pager={pager} next={next} />
@@ -95,47 +93,50 @@ function SagaDetail(name: SagaName): ReactNode {
     <Page
       title={name.id}
       crumbs={[{ label: "Stuck sagas", href: href("sagas", { kind: name.kind }) }]}
-      actions={live.data?.state === "stuck" && actionButton(name, live.data.unmatched === true)}
+      actions={
+        live.data && (
+          <SagaAction
+            saga={{ ...name, startedAt: live.data.startedAt, repairs: live.data.audit.length }}
+            offer={live.data.offer}
+          />
+        )
+      }
     >
       <Loaded live={live}>
-        {(saga) =>
-          saga === null ? (
-            <Empty title="This saga does not exist" />
-          ) : (
-            <>
-              <Card padded>
-                <Facts
-                  items={[
-                    ["Type", name.type],
-                    ["State", stateBadge(saga.state)],
-                    ["Reason", saga.reason ?? undefined],
-                    ["Started", <Time key="started" ms={saga.startedAt} />],
-                  ]}
-                />
-              </Card>
-              <Card title="Steps">
-                <Table
-                  label="Steps"
-                  rows={Object.entries(saga.steps)}
-                  rowKey={([step]) => step}
-                  empty={<Empty title="No step has started" />}
-                  columns={[
-                    { header: "Step", cell: ([step]) => step },
-                    { header: "Run", cell: ([, { run }]) => stateBadge(run) },
-                    { header: "Compensation", cell: ([, { undo }]) => (undo ? stateBadge(undo) : "–") },
-                    { header: "Output", cell: ([, { missing }]) => missing ?? "–" },
-                    { header: "Last error", cell: ([, { reason }]) => reason ?? "–" },
-                    {
-                      header: "Attempts",
-                      numeric: true,
-                      cell: ([, { attempts, undoAttempts }]) => undoAttempts ?? attempts,
-                    },
-                  ]}
-                />
-              </Card>
-            </>
-          )
-        }
+        {(saga) => (
+          <>
+            <Card padded>
+              <Facts
+                items={[
+                  ["Type", name.type],
+                  ["State", stateBadge(saga.state)],
+                  ["Reason", saga.reason ?? undefined],
+                  ["Started", <Time key="started" ms={saga.startedAt} />],
+                ]}
+              />
+            </Card>
+            <Card title="Steps">
+              <Table
+                label="Steps"
+                rows={Object.entries(saga.steps)}
+                rowKey={([step]) => step}
+                empty={<Empty title="No step has started" />}
+                columns={[
+                  { header: "Step", cell: ([step]) => step },
+                  { header: "Run", cell: ([, { run }]) => stateBadge(run) },
+                  { header: "Compensation", cell: ([, { undo }]) => (undo ? stateBadge(undo) : "–") },
+                  { header: "Output", cell: ([, { missing }]) => missing ?? "–" },
+                  { header: "Last error", cell: ([, { reason }]) => reason ?? "–" },
+                  {
+                    header: "Attempts",
+                    numeric: true,
+                    cell: ([, { attempts, undoAttempts }]) => undoAttempts ?? attempts,
+                  },
+                ]}
+              />
+            </Card>
+          </>
+        )}
       </Loaded>
     </Page>
   );
@@ -145,29 +146,27 @@ function stateBadge(state: string): ReactNode {
   return <Badge tone={TONES[state]}>{state}</Badge>;
 }
 
-function CancelSaga(name: SagaName): ReactNode {
-  const { data: isCancelled } = useLive("isSagaCancelled", name, 60_000);
-  if (isCancelled !== false) return isCancelled && <Badge>cancellation requested</Badge>;
+function SagaAction({ saga, offer }: { saga: ShownSaga; offer: SagaOffer | undefined }): ReactNode {
+  const { kind, type, id, startedAt, repairs } = saga;
+  const shown = { kind, type, id, startedAt, repairs };
+  if (offer === "cancelling") return <Badge>cancellation requested</Badge>;
+  if (offer === "needsDefinition") return <span className="muted">Start a process that defines it.</span>;
+  if (offer === "retry") {
+    const question = `Run the failed steps of "${id}" again?`;
+    return (
+      <Action key={offer} label="Retry" confirm={question} run={() => post("retrySaga", shown)} done="Saga resumed" />
+    );
+  }
   return (
-    <Action
-      label="Cancel saga"
-      danger
-      confirm={`Cancel "${name.id}" and compensate its steps?`}
-      done="Cancellation requested"
-      run={() => post("cancelSaga", name)}
-    />
+    offer && (
+      <Action
+        key={offer}
+        label="Cancel saga"
+        danger
+        confirm={`Cancel "${id}" and compensate its steps?`}
+        run={() => post("cancelSaga", shown)}
+        done="Cancellation requested"
+      />
+    )
   );
-}
-
-function actionButton({ kind, type, id }: SagaName, unmatched: boolean): ReactNode {
-  if (unmatched) return <CancelSaga kind={kind} type={type} id={id} />;
-  const retry = async (): Promise<Change<null>> => {
-    const repairs = (await get("getSaga", { kind, type, id }))?.audit.length ?? 0;
-    return {
-      confirm: `Run the failed steps of "${id}" again?`,
-      run: () => post("retrySaga", { kind, type, id, repairs }),
-      done: "Saga resumed",
-    };
-  };
-  return <Action label="Retry" prepare={retry} />;
 }

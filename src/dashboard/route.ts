@@ -1,6 +1,7 @@
 /** Defines the dashboard's API routes. Each is served as `POST api/<export name>`, with JSON in and out. */
 import type { Codec, ConnectOptions, Quorate } from "../index.ts";
 import type { Spec } from "../shared/arguments/check.ts";
+import { HttpError } from "./http.ts";
 
 /** How a client was connected. */
 export interface Connection {
@@ -36,7 +37,27 @@ export function query<In, Out>(input: NoInfer<Spec<In>>, run: Run<In, Out>): Que
   return { kind: "query", input, run };
 }
 
-/** A route that may write. A read-only dashboard refuses it. */
-export function action<In, Out>(input: NoInfer<Spec<In>>, run: Run<In, Out>): Action<In, Out> {
+/** Compares an action's subject with what its input says that the page has shown. Resolves to the difference, if any. */
+export type Guard<In> = (input: In, context: Context) => Promise<string | undefined>;
+
+/** The guard of an action whose own transaction makes the comparison, as for each item of a bulk change. */
+export const IN_THE_WRITE: Guard<unknown> = async () => undefined;
+
+/** The error of an action whose subject is no longer as it was shown. */
+export function changed(difference: string): HttpError {
+  return new HttpError(409, "CONFLICT", `${difference}; this request changed nothing`);
+}
+
+/** A route that may write. It is refused if `guard` finds a difference, or the dashboard is read-only. */
+export function action<In, Out>(
+  input: NoInfer<Spec<In>>,
+  guard: NoInfer<Guard<In>>,
+  write: Run<In, Out>,
+): Action<In, Out> {
+  const run: Run<In, Out> = async (given, context) => {
+    const difference = await guard(given, context);
+    if (difference !== undefined) throw changed(difference);
+    return await write(given, context);
+  };
   return { kind: "action", input, run };
 }

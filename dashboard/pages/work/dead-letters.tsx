@@ -17,6 +17,7 @@ import {
   Time,
   useLive,
   usePager,
+  useSelection,
 } from "../../components/index.ts";
 import { PayloadCell, plural, Reason } from "./parts.tsx";
 
@@ -43,12 +44,11 @@ function actionsOn(source: DeadLetterSource): RowAction<DeadLetterRow>[] {
 }
 
 export function DeadLetterCard({ source, count }: { source: DeadLetterSource; count: number }): ReactNode {
-  const pager = usePager();
+  const pager = usePager("dead letters");
+  const selection = useSelection<DeadLetterRow>(JSON.stringify(source));
   const live = useLive("listDeadLetters", { ...source, after: pager.cursor });
-  const settle = async (operation: Operation, { id, asOf }: DeadLetterRow): Promise<number> => {
-    if (await post("settleDeadLetter", { ...source, operation, id, asOf })) return 1;
-    throw new Error(`dead letter ${id} was replayed or dropped meanwhile`);
-  };
+  const settle = (operation: Operation, { id, asOf }: DeadLetterRow): Promise<null> =>
+    post("settleDeadLetter", { ...source, operation, id, asOf });
   const settleAll = async (operation: Operation): Promise<Change<number>> => {
     const { count, asOf } = await get("countDeadLetters", source);
     const { question, done } = OPERATIONS[operation];
@@ -77,6 +77,7 @@ export function DeadLetterCard({ source, count }: { source: DeadLetterSource; co
             <SelectableTable
               label="Dead letters"
               rows={rows}
+              selection={selection}
               rowKey={(row) => row.id}
               rowName={(row) => row.id}
               actions={actionsOn(source)}
@@ -103,13 +104,13 @@ export function DeadLetterCard({ source, count }: { source: DeadLetterSource; co
                   header: "Actions",
                   cell: (row) => (
                     <div className="row">
-                      <Action label="Replay" run={() => settle("replay", row)} done={replayed} />
+                      <Action label="Replay" run={() => settle("replay", row)} done={replayed(1)} />
                       <Action
                         label="Drop"
                         danger
                         confirm={OPERATIONS.drop.question(`dead letter ${row.id}`)}
                         run={() => settle("drop", row)}
-                        done={dropped}
+                        done={dropped(1)}
                       />
                     </div>
                   ),

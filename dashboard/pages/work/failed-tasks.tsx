@@ -3,6 +3,7 @@ import type { ReactNode } from "react";
 import { Action, type Change, formatCount, get, post, quoted } from "../../components/index.ts";
 import { KEEP_STEPS } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
+import { MAY_SKIP_CLEANUPS } from "./task-repairs.ts";
 import { applyTypedSearch, hasFields } from "./task-search.tsx";
 
 async function countFailed(type: string) {
@@ -30,7 +31,7 @@ export function FailedTaskActions({ type }: { type: string }): ReactNode {
   const remove = async (): Promise<Change<number>> => {
     const { input, tasks, describe } = await countFailed(type);
     return {
-      confirm: `Delete ${tasks}? This cannot be undone.`,
+      confirm: `Delete ${tasks}? ${MAY_SKIP_CLEANUPS} This cannot be undone.`,
       run: () => post("removeFailedTasks", input),
       done: (changed) => `Removed ${describe(changed)}`,
     };

@@ -23,9 +23,14 @@ export function QueuesPage(): ReactNode {
   return name === undefined ? <QueueList /> : <QueueDetails key={name} name={name} />;
 }
 
-function PauseQueue({ queue: { name, paused } }: { queue: QueueRow }): ReactNode {
+function PauseQueue({ queue: { name, paused, pauseRevision } }: { queue: QueueRow }): ReactNode {
   return (
-    <PauseAction kind="queue" name={name} paused={paused} set={(to) => post("setQueuePaused", { name, paused: to })} />
+    <PauseAction
+      kind="queue"
+      name={name}
+      paused={paused}
+      set={(to) => post("setQueuePaused", { name, paused: to, pauseRevision })}
+    />
   );
 }
 

@@ -115,25 +115,25 @@ export function SchedulesPage(): ReactNode {
           { header: "Input", cell: (row) => <PayloadCell payload={row.input} /> },
           {
             header: "Actions",
-            cell: ({ name, task, paused }) => (
+            cell: ({ name, task, paused, digest }) => (
               <div className="row">
                 <Action
                   label="Run now"
                   confirm={`Submit a "${task}" task now? The regular runs of "${name}" are not affected.`}
-                  run={async () => await post("triggerSchedule", { name, runId: await get("newRunId", {}) })}
+                  run={async () => await post("triggerSchedule", { name, digest, runId: await get("newRunId", {}) })}
                   done={({ id, duplicate }) => `Submitted ${id}${duplicate ? " already, with the first request" : ""}`}
                 />
                 <PauseAction
                   name={name}
                   paused={paused}
                   confirm={`Pause "${name}"? It submits no task until you resume it, and does not make up those runs.`}
-                  set={(paused) => post("setSchedulePaused", { name, paused })}
+                  set={(paused) => post("setSchedulePaused", { name, digest, paused })}
                 />
                 <Action
                   label="Delete"
                   danger
                   confirm={`Delete schedule "${name}"? Tasks that it already submitted are kept.`}
-                  run={() => post("deleteSchedule", { name })}
+                  run={() => post("deleteSchedule", { name, digest })}
                   done={`Deleted ${name}`}
                 />
               </div>

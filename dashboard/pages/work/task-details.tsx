@@ -11,10 +11,12 @@ import {
   formatName,
   href,
   Loaded,
+  Notice,
   navigate,
   Page,
   post,
   Time,
+  useEntryState,
   useLive,
   useReadOnly,
 } from "../../components/index.ts";
@@ -34,7 +36,7 @@ import { attemptsOf, TaskLink, Waits } from "./task-waits.tsx";
 const MANY_STEPS = 1_000;
 
 export function TaskDetails({ type, id }: TaskReference): ReactNode {
-  const [filter, setFilter] = useState<StepFilter>({});
+  const [filter, setFilter] = useEntryState<StepFilter>("steps", {});
   const [formRequests, setFormRequests] = useState(0);
   const readOnly = useReadOnly();
   // The last result stays while another page of steps loads, which keeps the scroll position and a draft message.
@@ -61,8 +63,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
             )}
             {live.data.stage === "suspended" && <Wake task={asShown({ ...live.data, type, id })} />}
             <TaskActions
-              task={{ type, id, state: live.data.state, stage: live.data.stage, asOf: live.data.asOf }}
-              waits={live.data.waitingFor}
+              task={{ ...live.data, type, id }}
               onRemoved={() => navigate("tasks", { type, state: live.data?.state })}
             />
           </>
@@ -73,6 +74,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
         {(task) => (
           <>
             <RejectionNotice view={task} />
+            {task.repairs?.refusal && <Notice>Retry is not offered: {task.repairs.refusal}.</Notice>}
             <div className="columns">
               <Summary type={type} task={task} />
               <Card title="Input" padded>
@@ -116,15 +118,11 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
 }
 
 function Wake({ task }: { task: ShownTask }): ReactNode {
-  const wake = async (): Promise<void> => {
-    if (!(await post("wakeTask", task)))
-      throw new Error(`task "${task.id}" is no longer suspended, or has run since it was shown`);
-  };
   return (
     <Action
       label="Wake"
       confirm={`Replay task "${task.id}" on the deployed code now? No wait ends, and no finished step repeats.`}
-      run={wake}
+      run={() => post("wakeTask", task)}
       done={`Woke ${task.id}`}
     />
   );

@@ -1,8 +1,19 @@
 /** The search for a task ID, or for labels, in all types. */
 import type { ReactNode } from "react";
-import { Card, Empty, Loaded, navigate, Pager, Search, useLive, usePager, useParams } from "../../components/index.ts";
+import {
+  Card,
+  Empty,
+  Loaded,
+  navigate,
+  Pager,
+  Search,
+  useLive,
+  usePager,
+  useParams,
+  useSelection,
+} from "../../components/index.ts";
 import { useContinuedSearch } from "./task-search.tsx";
-import { TaskTable } from "./task-table.tsx";
+import { type ListedTask, TaskTable } from "./task-table.tsx";
 
 export function TaskFinder(): ReactNode {
   const { id, labels } = useParams();
@@ -27,6 +38,7 @@ export function TaskFinder(): ReactNode {
 export function FoundTasks({ by }: { by: { id?: string; labels?: string | undefined } }): ReactNode {
   const { id, labels } = by;
   const pager = usePager(JSON.stringify(by));
+  const selection = useSelection<ListedTask>(JSON.stringify(by));
   const live = useLive("listTasks", { ...by, cursor: pager.cursor }, 30_000);
   useContinuedSearch(live.data, pager);
   return (
@@ -36,6 +48,7 @@ export function FoundTasks({ by }: { by: { id?: string; labels?: string | undefi
           <>
             <TaskTable
               tasks={tasks}
+              selection={selection}
               showsType
               empty={
                 cursor === null ? (

@@ -1,8 +1,10 @@
 /** A task type's largest backlogs by key, and the form that changes a key's limits. */
 import { type ReactNode, useState } from "react";
 import type { TaskKeyRow } from "../../../src/dashboard/routes/task-keys.ts";
+import type { KeyOverride } from "../../../src/index.ts";
 import {
   Action,
+  Badge,
   Card,
   type Change,
   Empty,
@@ -24,12 +26,17 @@ import {
   useParams,
   useReadOnly,
 } from "../../components/index.ts";
+import { PauseKey, pauseOf } from "./key-pause.tsx";
 import { Count } from "./parts.tsx";
 import { PauseEnd } from "./task-state.tsx";
 
 const BLANK = { key: "", concurrency: "", limit: "", seconds: "", until: "" };
 type Draft = typeof BLANK;
 const DEFAULT = <span className="muted">default</span>;
+
+function formatRate({ limit, windowMs }: NonNullable<KeyOverride["rate"]>): string {
+  return `${formatCount(limit)} per ${formatDuration(windowMs)}`;
+}
 
 export function TaskKeysPage({ type }: { type: string }): ReactNode {
   const { list } = useParams();
@@ -64,7 +71,15 @@ export function TaskKeysPage({ type }: { type: string }): ReactNode {
                 rowKey={({ key }) => key}
                 empty={<Empty title={overridden ? "No key has an override" : "No task is blocked by its key"} />}
                 columns={[
-                  { header: "Key", cell: ({ key }) => <a href={href("tasks", { type, key })}>{formatName(key)}</a> },
+                  {
+                    header: "Key",
+                    cell: ({ key, pausedUntil }) => (
+                      <>
+                        <a href={href("tasks", { type, key })}>{formatName(key)}</a>{" "}
+                        {pausedUntil !== undefined && <Badge tone="warn">paused</Badge>}
+                      </>
+                    ),
+                  },
                   {
                     header: "Blocked",
                     numeric: true,
@@ -74,8 +89,7 @@ export function TaskKeysPage({ type }: { type: string }): ReactNode {
                   {
                     header: "Rate",
                     numeric: true,
-                    cell: ({ rate }) =>
-                      rate ? `${formatCount(rate.limit)} per ${formatDuration(rate.windowMs)}` : DEFAULT,
+                    cell: ({ rate }) => (rate ? formatRate(rate) : DEFAULT),
                   },
                   { header: "Pause ends", numeric: true, cell: (row) => <PauseEnd ms={row.pausedUntil} /> },
                   { header: "Actions", cell: (row) => <KeyActions type={type} row={row} /> },
@@ -90,27 +104,16 @@ export function TaskKeysPage({ type }: { type: string }): ReactNode {
   );
 }
 
-function KeyActions({
-  type,
-  row: { key, concurrency, rate, pausedUntil },
-}: {
-  type: string;
-  row: TaskKeyRow;
-}): ReactNode {
+function KeyActions({ type, row: shown }: { type: string; row: TaskKeyRow }): ReactNode {
+  const { key, concurrency, rate, pausedUntil } = shown;
   return (
     <>
-      {pausedUntil !== undefined && (
-        <Action
-          label="Resume"
-          run={() => post("setTaskKeyLimits", { type, key, pausedUntil: null })}
-          done={`Resumed ${key}`}
-        />
-      )}{" "}
+      <PauseKey type={type} name={key} pausedUntil={pausedUntil} />{" "}
       {(concurrency ?? rate) !== undefined && (
         <Action
           label="Reset limits"
           confirm={`Restore the type's concurrency and rate for ${quoted(key)}?`}
-          run={() => post("setTaskKeyLimits", { type, key, concurrency: null, rate: null })}
+          run={() => post("setTaskKeyLimits", { type, key, concurrency: null, rate: null, shown })}
           done={`Reset the limits of ${key}`}
         />
       )}
@@ -128,6 +131,25 @@ function futureTime(text: string): number {
   const ms = new Date(text).getTime();
   if (!(ms > Date.now())) throw new Error(`the pause ends at ${text}: give a time in the future`);
   return ms;
+}
+
+/** Reads the limits that a form would replace. `doubts` names them, or says that the key may be misspelled. */
+async function lookUp(
+  type: string,
+  key: string,
+  changes: Partial<Record<keyof KeyOverride, unknown>>,
+): Promise<{ shown: KeyOverride; doubts: string }> {
+  const [shown, isKnown] = await Promise.all([
+    get("getTaskKeyLimits", { type, key }),
+    get("isKnownTaskKey", { type, key }),
+  ]);
+  const doubts = [
+    !isKnown && `No recent task of the type ${quoted(type)} has the key ${quoted(key)}. `,
+    changes.concurrency && shown.concurrency && `This replaces its concurrency of ${shown.concurrency}. `,
+    changes.rate && shown.rate && `This replaces its rate of ${formatRate(shown.rate)}. `,
+    changes.pausedUntil && shown.pausedUntil && "This replaces its current pause. ",
+  ];
+  return { shown, doubts: doubts.filter((doubt) => typeof doubt === "string").join("") };
 }
 
 function LimitsForm({ type }: { type: string }): ReactNode {
@@ -153,12 +175,17 @@ function LimitsForm({ type }: { type: string }): ReactNode {
           : undefined,
       pausedUntil: until ? futureTime(until) : undefined,
     };
-    const question = `No recent task of the type ${quoted(type)} has the key ${quoted(key)}. Change its limits anyway?`;
+    const { shown, doubts } = await lookUp(type, key, changes);
     return {
-      confirm: (await get("isKnownTaskKey", { type, key })) ? undefined : question,
-      run: () => post("setTaskKeyLimits", { type, key, ...changes }).then(() => setDraft(BLANK)),
+      confirm: doubts === "" ? undefined : `${doubts}Change its limits anyway?`,
+      run: () => post("setTaskKeyLimits", { type, key, ...changes, shown }).then(() => setDraft(BLANK)),
       done: `Changed the limits of ${formatName(key)}`,
     };
+  };
+  const pause = async (): Promise<Change<unknown>> => {
+    const { shown, doubts } = await lookUp(type, key, { pausedUntil: true });
+    const change = pauseOf({ type, name: key }, shown);
+    return { ...change, confirm: doubts + change.confirm };
   };
   return (
     <FormCard title="Change a key">
@@ -176,6 +203,7 @@ function LimitsForm({ type }: { type: string }): ReactNode {
           disabled={key === "" || !(concurrency || limit || seconds || until)}
           prepare={apply}
         />
+        <Action label="Pause until resumed" disabled={key === ""} whyDisabled="Enter a key." prepare={pause} />
         <span className="muted">Empty fields stay as they are.</span>
       </div>
     </FormCard>

@@ -4,10 +4,11 @@ import { type ReactNode, useEffect, useRef, useState } from "react";
 import type { FilterFields } from "../../../src/dashboard/routes/task-filter.ts";
 import type { BulkOperation, Matches } from "../../../src/dashboard/routes/task-matches.ts";
 import { type Loose, messageOf, refresh } from "../../api.ts";
-import { Action, formatCount, get, Notice, send } from "../../components/index.ts";
+import { Action, type Change, formatCount, get, Notice, send } from "../../components/index.ts";
 import { inCancelOrder } from "./cancel-order.ts";
-import { KEEP_STEPS } from "./keep-steps.ts";
+import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
+import { MAY_SKIP_CLEANUPS } from "./task-repairs.ts";
 import { applyTypedSearch } from "./task-search.tsx";
 
 type Match = Matches["tasks"][number];
@@ -24,6 +25,10 @@ interface Operation {
 }
 
 const BATCH = 50;
+const REFUSALS: Partial<Record<BulkOperation, string>> = {
+  retry: " or refused the retry",
+  cancel: " or refused the cancellation",
+};
 
 const OPERATIONS: readonly Operation[] = [
   {
@@ -52,14 +57,22 @@ const OPERATIONS: readonly Operation[] = [
     operation: "cancel",
     verb: "Cancel",
     done: "Cancelled",
-    note: "Running handlers are aborted. A cancelled task cannot be retried.",
-    appliesTo: (stage) => stage !== "done" && stage !== "failed" && stage !== "cancelled",
+    note: "Running handlers are aborted, and cleanup steps run. A failed task is skipped if steps followed its failure. A cancelled task cannot be retried.",
+    appliesTo: (stage) => stage !== "done" && stage !== "cancelled",
+  },
+  {
+    operation: "cancel",
+    keepSteps: true,
+    verb: "Keep steps and cancel",
+    done: "Cancelled",
+    note: `${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`,
+    appliesTo: (stage) => stage === "failed",
   },
   {
     operation: "remove",
     verb: "Delete",
     done: "Deleted",
-    note: "Unfinished ones are deleted too, without their cleanups. This cannot be undone.",
+    note: `Unfinished ones are deleted too. ${MAY_SKIP_CLEANUPS} This cannot be undone.`,
     appliesTo: (stage) => stage !== "running",
   },
 ];
@@ -143,10 +156,8 @@ function Count({
       const tasks = all.slice(sent, sent + BATCH).map(({ id, state, asOf }) => ({ id, state, asOf }));
       changed += await send("changeMatchingTasks", { ...filter, tasks, operation, keepSteps });
       sent += tasks.length;
-      const skipped =
-        sent > changed
-          ? ` Skipped ${formatCount(sent - changed)} that had changed since the count${operation === "retry" ? " or refused the retry" : ""}.`
-          : "";
+      const cause = `had changed since the count${REFUSALS[operation] ?? ""}`;
+      const skipped = sent > changed ? ` Skipped ${formatCount(sent - changed)} that ${cause}.` : "";
       setStatus(`${done} ${formatCount(changed)} of ${plural(all.length, "task")}.${skipped}`);
       return sent < all.length;
     }, `Up to ${BATCH} more tasks may have been changed. Count again to continue.`);
@@ -164,14 +175,20 @@ function Count({
       {OPERATIONS.map((each) => {
         const tasks = matches.filter(({ stage }) => each.appliesTo(stage));
         const label = `${each.verb} ${plural(tasks.length, "task")}`;
+        const prepare = async (): Promise<Change<void>> => {
+          if (!request()) throw new Error("the filter has changed since the count, so its tasks are counted again");
+          return {
+            confirm: `${label} of the type "${filter.type}"? ${each.note}`,
+            run: () => change(each, each.operation === "cancel" ? inCancelOrder(tasks) : tasks),
+          };
+        };
         return (
           tasks.length > 0 && (
             <Action
               key={each.verb}
               label={label}
               danger={each.operation === "cancel" || each.operation === "remove"}
-              confirm={`${label} of the type "${filter.type}"? ${each.note}`}
-              run={() => change(each, each.operation === "cancel" ? inCancelOrder(tasks) : tasks)}
+              prepare={prepare}
             />
           )
         );

@@ -31,17 +31,18 @@ interface Draft {
   readonly progress?: "tried" | "sent" | undefined;
   /** The waits that the last message was sent for. */
   readonly answered?: string;
+  /** The waits when the draft was begun. */
+  readonly begunFor?: TaskView["receives"];
 }
 
 const blankDraft = (): Draft => ({ value: "", messageId: newId() });
 
 /** `identity` differs for each new wait, even if it has the same name. */
-function receivesOf({ waitingFor = [], steps }: TaskView): { names: string[]; identity: string } {
+function receivesOf({ waitingFor = [], receives }: TaskView): { names: string[]; identity: string } {
   // A task that is running, or waits for a worker, lists its receives only in the timeline.
-  const waiting = steps.filter(({ kind, state }) => kind === "receive" && state === "waiting");
-  const waits = [...waitingFor.filter(({ kind }) => kind === "receive"), ...waiting];
+  const waits = [...waitingFor.filter(({ kind }) => kind === "receive"), ...receives];
   const names = [...new Set(waits.map(({ name }) => name))];
-  const starts = waiting.map(({ occurrence, startedAt }) => [occurrence, startedAt]);
+  const starts = receives.map(({ occurrence, startedAt }) => [occurrence, startedAt]);
   return { names, identity: JSON.stringify([names.toSorted(), starts]) };
 }
 
@@ -72,7 +73,7 @@ export function MessageForm({
   const isSent = draft.progress === "sent";
   if (draft.answered !== undefined && draft.answered !== identity && names.length > 0) {
     // What was typed after the last message is meant for the new wait.
-    const { answered: _answered, ...next } = draft;
+    const { answered: _answered, begunFor: _begunFor, ...next } = draft;
     setDraft(
       isSent ? blankDraft() : { ...next, name: (draft.hasOwnName || draft.progress ? draft.name : names[0]) ?? "" },
     );
@@ -81,20 +82,27 @@ export function MessageForm({
   const isShown = draft.name === undefined ? isOpen && (requests > 0 || names.length > 0) : isOpen || !isSent;
   if (useReadOnly() || !isShown) return null;
 
-  const { name = names[0] ?? "", value, messageId, hasOwnId, hasOwnName, progress } = draft;
+  const { name = names[0] ?? "", value, messageId, hasOwnId, hasOwnName, progress, begunFor = view.receives } = draft;
+  const [first, wait] = [begunFor, view.receives].map((waits) => waits.find((each) => each.name === name));
   const isUnexpected = name !== "" && names.length > 0 && !names.includes(name) && progress === undefined;
   const mismatch = `The task waits for ${names.map(quoted).join(" or ")}, not for ${quoted(name)}.`;
+  const hasNewWait = first !== undefined && first.startedAt !== wait?.startedAt && progress === undefined;
+  const newWait = hasNewWait && `The task's wait for ${quoted(name)} has ended since you began this message.`;
+  const doubt = isUnexpected && (!hasOwnName || name !== name.trim()) ? mismatch : newWait;
   // The ID outlasts a send, so that a second click or a repetition after an error delivers nothing twice.
   const edit = (changes: Partial<Draft>): void =>
-    setDraft({ ...draft, name, messageId: hasOwnId ? messageId : newId(), progress: undefined, ...changes });
+    setDraft({ ...draft, name, begunFor, messageId: hasOwnId ? messageId : newId(), progress: undefined, ...changes });
   const send = async () => {
     const update = (changes: Partial<Draft>): void =>
       setDraft((latest) => (latest.messageId === messageId ? { ...latest, ...changes } : latest));
-    update({ name });
-    const result = await post("sendTaskMessage", { ...task, name, value, messageId }).catch((error: ApiError) => {
-      if (error.isOutcomeUnknown) update({ progress: progress ?? "tried" });
-      throw error;
-    });
+    update({ name, begunFor });
+    const shown = { asOf: view.asOf, wait: wait && { occurrence: wait.occurrence, startedAt: wait.startedAt } };
+    const result = await post("sendTaskMessage", { ...task, ...shown, name, value, messageId }).catch(
+      (error: ApiError) => {
+        if (error.isOutcomeUnknown) update({ progress: progress ?? "tried" });
+        throw error;
+      },
+    );
     if (result.duplicate && progress === undefined)
       throw new Error(
         `the task already has a message with the ID "${messageId}", so this one was not sent: change the ID`,
@@ -142,7 +150,7 @@ export function MessageForm({
         <Action
           label="Send"
           submits
-          confirm={isUnexpected && (!hasOwnName || name !== name.trim()) ? `${mismatch} Send it anyway?` : undefined}
+          confirm={doubt ? `${doubt} Send it anyway?` : undefined}
           disabled={!isOpen || name === "" || messageId === ""}
           run={send}
           done={({ duplicate, warning }) =>

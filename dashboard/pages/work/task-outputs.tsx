@@ -70,7 +70,7 @@ function Entries({
   task: TaskReference;
   stream: StreamRow;
 }): ReactNode {
-  const pager = usePager<number>();
+  const pager = usePager<number>(`stream ${name}`);
   const live = useLive("getTaskStream", { ...task, name, through: pager.cursor ?? last }, ENTRIES_INTERVAL_MS);
   // The last page stays while the next one loads, so a growing stream does not flicker.
   const [shown, setShown] = useState<EntryRow[]>();

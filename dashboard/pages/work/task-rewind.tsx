@@ -1,9 +1,10 @@
 /** The dialog that shows the dry run of a rewind, and then performs it. */
 import { type ReactNode, useEffect, useRef, useState } from "react";
+import type { RewindPreview } from "../../../src/dashboard/routes/task-rewind.ts";
 import type { StepReference } from "../../../src/dashboard/routes/task-steps.ts";
 import type { TaskRewindResult } from "../../../src/index.ts";
-import { messageOf } from "../../api.ts";
-import { Action, Facts, formatCount, Loaded, Notice, post, useLive } from "../../components/index.ts";
+import { describeFailure } from "../../api.ts";
+import { Action, ApiError, Facts, formatCount, get, type Live, Loaded, Notice, post } from "../../components/index.ts";
 import { newId } from "./task-messages.tsx";
 
 const MAX_LISTED = 50;
@@ -38,16 +39,31 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
   const [sleeps, setSleeps] = useState<"restart" | "keep">("restart");
   const [problem, setProblem] = useState<string>();
   const input = { ...step, rewindId, includeFailed: true, messages: messages ?? "discard" };
-  const preview = useLive("previewRewind", input, 5_000);
-  useEffect(() => dialog.current?.showModal(), []);
+  // It is not polled: the list must not change between reading it and confirming it.
+  const [preview, setPreview] = useState<Live<RewindPreview>>({});
+  const loadPreview = (): void => {
+    setPreview({});
+    get("previewRewind", input).then(
+      (data) => setPreview({ data }),
+      (error: ApiError) => setPreview({ error }),
+    );
+  };
+  useEffect(() => {
+    dialog.current?.showModal();
+    loadPreview();
+  }, []);
   const rewind = async (): Promise<void> => {
     try {
-      const { outcome } = await post("rewindTask", { ...input, sleeps });
+      const { outcome } = await post("rewindTask", { ...input, ...(preview.data as RewindPreview), sleeps });
       if (outcome === "finished" || outcome === "cancelling") throw new Error(NOT_REWOUND[outcome]);
       dialog.current?.close();
     } catch (error) {
       // The toast is behind the modal dialog.
-      setProblem(messageOf(error));
+      setProblem(describeFailure(error));
+      if (!(error instanceof ApiError && error.isOutcomeUnknown)) {
+        setMessages(undefined);
+        loadPreview();
+      }
       throw error;
     }
   };
@@ -63,7 +79,12 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
           ? "If a step in another branch has failed the task, it runs again with its old key."
           : "A running attempt is aborted."}
       </p>
-      <Loaded live={preview}>{(result) => <DryRun result={result} />}</Loaded>
+      <Loaded live={preview}>{({ expected }) => <DryRun result={expected} />}</Loaded>
+      {preview.error && (
+        <button type="button" onClick={loadPreview}>
+          Try again
+        </button>
+      )}
       <fieldset>
         <legend>Messages</legend>
         {MESSAGE_CHOICES.map(([choice, label]) => (
@@ -73,7 +94,7 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
           </label>
         ))}
       </fieldset>
-      {preview.data?.steps.some(({ kind }) => kind === "sleep") && (
+      {preview.data?.expected.steps.some(({ kind }) => kind === "sleep") && (
         <label>
           <input
             type="checkbox"
@@ -92,7 +113,7 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
           label="Rewind"
           primary
           danger
-          disabled={messages === undefined || preview.data?.outcome !== "rewound"}
+          disabled={messages === undefined || preview.data?.expected.outcome !== "rewound"}
           run={rewind}
           done={`Rewound ${step.id}`}
         />
@@ -101,12 +122,14 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
   );
 }
 
-function DryRun({ result: { outcome, steps, messages, children } }: { result: TaskRewindResult }): ReactNode {
+function DryRun({ result }: { result: TaskRewindResult }): ReactNode {
+  const { outcome, steps, messages, children, mayBeRunning } = result;
   if (outcome !== "rewound") return <Notice tone="warn">{NOT_REWOUND[outcome]}</Notice>;
   return (
     <Facts
       items={[
         ["Steps that repeat", listed(steps.map(stepLabel))],
+        ["Not listed", mayBeRunning && "The task is not suspended. A step that is running now repeats too."],
         ["Messages", listed(messages.map(({ name, received }) => `"${name}" (${received ? "received" : "pending"})`))],
         ["Children to cancel", listed(children.map(({ type, id }) => `${type} ${id}`))],
       ]}

@@ -2,9 +2,11 @@
 
 import type { ReactNode } from "react";
 import type { ShownTask } from "../../../src/dashboard/routes/as-shown.ts";
+import type { Repairable } from "../../../src/dashboard/routes/task-repairs.ts";
 import type { TaskHolder, TaskStage, TaskState, TaskWait } from "../../../src/index.ts";
 import { Action, Badge, href, post, Time, type Tone } from "../../components/index.ts";
-import { KEEP_STEPS } from "./keep-steps.ts";
+import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
+import { accepts, skippedCleanups } from "./task-repairs.ts";
 import { mayHaveStepBackoff } from "./task-waits.tsx";
 
 export const STATES: readonly { state: TaskState; label: string; tone: Tone }[] = [
@@ -63,31 +65,25 @@ export function asShown({ type, id, state, asOf }: ShownTask): ShownTask {
   return { type, id, state, asOf };
 }
 
-/** Rejects if the route has not changed the task. */
-export async function requireChanged({ id, state }: ShownTask, changing: Promise<boolean>): Promise<void> {
-  if (await changing) return;
-  throw new Error(`task "${id}" is no longer ${state}, or has run since it was shown; this request changed nothing`);
-}
-
 export function TaskActions({
-  task: { stage, ...task },
-  waits,
+  task,
   onRemoved,
 }: {
-  task: ShownTask & { stage?: TaskStage | undefined };
-  waits: readonly TaskWait[] | undefined;
+  task: ShownTask & Repairable & { stage?: TaskStage | undefined; waitingFor?: readonly TaskWait[] | undefined };
   onRemoved?: () => void;
 }): ReactNode {
-  const { id, state } = task;
-  const change = (operation: "retry" | "remove" | "cancel", keepSteps = false): Promise<void> =>
-    requireChanged(task, post("changeTask", { ...asShown(task), operation, keepSteps }));
-  const runNow = async (): Promise<void> => {
-    if (!(await post("runTaskNow", asShown(task)))) throw new Error(`the delay of task "${id}" has already ended`);
-  };
-  const runSteps = async (): Promise<void> => {
-    if (!(await post("runTaskNow", { ...asShown(task), steps: true })))
-      throw new Error(`task "${id}" has run since it was shown, or none of its steps is backing off`);
-  };
+  const { id, state, stage } = task;
+  const change = (operation: "retry" | "remove" | "cancel", keepSteps = false): Promise<null> =>
+    post("changeTask", { ...asShown(task), operation, keepSteps });
+  const cancel = (
+    <Action
+      label="Cancel task"
+      danger
+      confirm={`Cancel task "${id}"${task.repairs?.hasCleanups ? " and run its cleanup steps" : ""}? A cancelled task cannot be retried.`}
+      run={() => change("cancel")}
+      done={`Requested cancellation of ${id}`}
+    />
+  );
   if (!isFinished(state))
     return (
       <div className="row">
@@ -95,31 +91,25 @@ export function TaskActions({
           <Action
             label="Run now"
             confirm={`End the delay of task "${id}"? Its per-key limits still apply.`}
-            run={runNow}
+            run={() => post("runTaskNow", asShown(task))}
             done={`Ended the delay of ${id}`}
           />
         )}
-        {mayHaveStepBackoff(waits) && (
+        {mayHaveStepBackoff(task.waitingFor) && (
           <Action
             label="Run steps now"
             confirm={`End the backoff of the steps of task "${id}"? They keep their idempotency keys. Sleeps and timeouts do not change.`}
-            run={runSteps}
+            run={() => post("runTaskNow", { ...asShown(task), steps: true })}
             done={`Ended the step backoffs of ${id}`}
           />
         )}
-        <Action
-          label="Cancel task"
-          danger
-          confirm={`Cancel task "${id}"? A cancelled task cannot be retried.`}
-          run={() => change("cancel")}
-          done={`Requested cancellation of ${id}`}
-        />
+        {cancel}
       </div>
     );
   return (
     <div className="row">
-      {state === "failed" && <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />}
-      {state === "failed" && (
+      {accepts(task, "retry") && <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />}
+      {accepts(task, "keepSteps") && (
         <Action
           label="Keep steps and rerun"
           confirm={`Run task "${id}" again? ${KEEP_STEPS}`}
@@ -127,11 +117,12 @@ export function TaskActions({
           done={`Retried ${id}`}
         />
       )}
-      {state === "failed" && (
+      {accepts(task, "cancel") && cancel}
+      {accepts(task, "cancelKeepingSteps") && (
         <Action
           label="Keep steps and cancel"
           danger
-          confirm={`Cancel task "${id}" and run its cleanup steps? Check first that they repeat nothing that a step has undone after the failure. A cancelled task cannot be retried.`}
+          confirm={`Cancel task "${id}"? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`}
           run={() => change("cancel", true)}
           done={`Requested cancellation of ${id}`}
         />
@@ -139,7 +130,7 @@ export function TaskActions({
       <Action
         label="Remove"
         danger
-        confirm={`Delete task "${id}" with its input, result and errors? Its ID can then be submitted again. This cannot be undone.`}
+        confirm={`Delete task "${id}" with its input, result and errors? Its ID can then be submitted again. This cannot be undone.${skippedCleanups([task])}`}
         run={() => change("remove").then(onRemoved)}
         done={`Removed ${id}`}
       />

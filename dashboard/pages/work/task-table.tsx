@@ -9,26 +9,30 @@ import {
   href,
   type RowAction,
   SelectableTable,
+  type Selection,
   send,
   Time,
 } from "../../components/index.ts";
-import { KEEP_STEPS } from "./keep-steps.ts";
+import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { OneLine, plural, Reason } from "./parts.tsx";
 import { LabelLinks } from "./task-labels.tsx";
+import { accepts, skippedCleanups } from "./task-repairs.ts";
 import { asShown, isFinished, PauseEnd, StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
 import { attemptsOf, hasStepBackoff, mayHaveStepBackoff, summarizeWaits } from "./task-waits.tsx";
 
-const ACTIONS: readonly RowAction<TaskRows["tasks"][number]>[] = [
+export type ListedTask = TaskRows["tasks"][number];
+
+const ACTIONS: readonly RowAction<ListedTask>[] = [
   {
     label: "Retry selected",
-    appliesTo: ({ state }) => state === "failed",
+    appliesTo: (task) => accepts(task, "retry"),
     confirm: (count) => `Run ${plural(count, "task")} again?`,
     done: (count) => `Retried ${plural(count, "task")}`,
     run: (task) => send("changeTask", { ...asShown(task), operation: "retry" }),
   },
   {
     label: "Keep steps of selected and rerun",
-    appliesTo: ({ state }) => state === "failed",
+    appliesTo: (task) => accepts(task, "retry") || accepts(task, "keepSteps"),
     confirm: (count) => `Run ${plural(count, "task")} again? ${KEEP_STEPS}`,
     done: (count) => `Retried ${plural(count, "task")}`,
     run: (task) => send("changeTask", { ...asShown(task), operation: "retry", keepSteps: true }),
@@ -50,16 +54,25 @@ const ACTIONS: readonly RowAction<TaskRows["tasks"][number]>[] = [
   {
     label: "Cancel selected",
     danger: true,
-    appliesTo: ({ state }) => !isFinished(state),
-    confirm: (count) => `Cancel ${plural(count, "task")}? A cancelled task cannot be retried.`,
+    appliesTo: (task) => !isFinished(task.state) || accepts(task, "cancel"),
+    confirm: (count) => `Cancel ${plural(count, "task")}? Cleanup steps run. A cancelled task cannot be retried.`,
     done: (count) => `Requested cancellation of ${plural(count, "task")}`,
     run: (task) => send("changeTask", { ...asShown(task), operation: "cancel" }),
+  },
+  {
+    label: "Keep steps of selected and cancel",
+    danger: true,
+    appliesTo: (task) => accepts(task, "cancelKeepingSteps"),
+    confirm: (count) => `Cancel ${plural(count, "task")}? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`,
+    done: (count) => `Requested cancellation of ${plural(count, "task")}`,
+    run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", keepSteps: true }),
   },
   {
     label: "Remove selected",
     danger: true,
     appliesTo: ({ state }) => isFinished(state),
-    confirm: (count) => `Delete ${plural(count, "task")} with input, result and errors? This cannot be undone.`,
+    confirm: (count, tasks) =>
+      `Delete ${plural(count, "task")} with input, result and errors? This cannot be undone.${skippedCleanups(tasks)}`,
     done: (count) => `Removed ${plural(count, "task")}`,
     run: (task) => send("changeTask", { ...asShown(task), operation: "remove" }),
   },
@@ -68,16 +81,19 @@ const ACTIONS: readonly RowAction<TaskRows["tasks"][number]>[] = [
 export function TaskTable({
   showsType,
   tasks,
+  selection,
   empty,
 }: {
   showsType?: boolean;
-  tasks: TaskRows["tasks"];
+  tasks: readonly ListedTask[];
+  selection: Selection<ListedTask>;
   empty: ReactNode;
 }): ReactNode {
   return (
     <SelectableTable
       label="Tasks"
       rows={tasks}
+      selection={selection}
       rowKey={({ type, id }) => JSON.stringify([type, id])}
       rowName={({ type, id }) => (showsType ? `${type} ${id}` : id)}
       actions={ACTIONS}
@@ -108,7 +124,7 @@ export function TaskTable({
         },
         { header: "Duration", numeric: true, cell: (task) => <Duration task={task} /> },
         { header: "Attempts", numeric: true, cell: attemptsOf },
-        { header: "Actions", cell: (task) => <TaskActions task={task} waits={task.waitingFor} /> },
+        { header: "Actions", cell: (task) => <TaskActions task={task} /> },
       ]}
     />
   );

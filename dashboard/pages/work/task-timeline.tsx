@@ -24,8 +24,9 @@ import { ErrorChain } from "./error-chain.tsx";
 import { PayloadCell, plural } from "./parts.tsx";
 import { PastRewinds } from "./past-rewinds.tsx";
 import { LargeResult } from "./step-result.tsx";
+import { accepts } from "./task-repairs.ts";
 import { RewindDialog } from "./task-rewind.tsx";
-import { asShown, isFinished, requireChanged } from "./task-state.tsx";
+import { asShown, isFinished } from "./task-state.tsx";
 import { TaskLink } from "./task-waits.tsx";
 
 const STATES: Record<StepRow["state"], { label: string; tone: Tone }> = {
@@ -59,7 +60,7 @@ interface TimelineProps {
 export function Timeline(props: TimelineProps): ReactNode {
   const { task, view, filter, onFilter } = props;
   const readOnly = useReadOnly();
-  const canRetry = !readOnly && view.state === "failed";
+  const canRetry = !readOnly && accepts(view, "retryFrom");
   const [rewindTo, setRewindTo] = useState<StepRow>();
   const referTo = ({ kind, name, occurrence }: StepRow): StepReference => ({ ...task, kind, name, occurrence });
   const endOf = (step: StepRow): number =>
@@ -200,7 +201,7 @@ function Outcome({ step: { result, error } }: { step: StepRow }): ReactNode {
 }
 
 function RetryFrom({ task, step: { kind, name, occurrence, state } }: { task: ShownTask; step: StepRow }): ReactNode {
-  const retry = (): Promise<void> => requireChanged(task, post("retryTaskFrom", { ...task, kind, name, occurrence }));
+  const retry = (): Promise<null> => post("retryTaskFrom", { ...task, kind, name, occurrence });
   return (
     <Action
       label="Retry from here"

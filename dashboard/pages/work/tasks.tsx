@@ -18,9 +18,11 @@ import {
   useLive,
   usePager,
   useParams,
+  useSelection,
 } from "../../components/index.ts";
 import { Activity } from "./activity.tsx";
 import { FailedTaskActions } from "./failed-tasks.tsx";
+import { KeyPauseNotice } from "./key-pause.tsx";
 import { OutageNotice } from "./outages.tsx";
 import { Count, NameTable, NoWorkerNotice, PauseAction, StatusBadge, WorkerCount } from "./parts.tsx";
 import { TaskDetails } from "./task-details.tsx";
@@ -31,7 +33,7 @@ import { hasFields, PrefixField, TaskSearch, useContinuedSearch, useTaskSearch }
 import { DifferingWorkersNotice, TaskSettingsPage } from "./task-settings.tsx";
 import { STAGES, STATES } from "./task-state.tsx";
 import { SubmitButton, SubmitPage } from "./task-submit.tsx";
-import { TaskTable } from "./task-table.tsx";
+import { type ListedTask, TaskTable } from "./task-table.tsx";
 
 export function TasksPage(): ReactNode {
   const { type, id, view } = useParams();
@@ -43,13 +45,13 @@ export function TasksPage(): ReactNode {
   return <TaskDetails key={JSON.stringify([type, id])} type={type} id={id} />;
 }
 
-function PauseType({ row: { name, paused } }: { row: TaskTypeRow }): ReactNode {
+function PauseType({ row: { name, paused, pauseRevision } }: { row: TaskTypeRow }): ReactNode {
   return (
     <PauseAction
       kind="task"
       name={name}
       paused={paused}
-      set={(to) => post("setTaskTypePaused", { type: name, paused: to })}
+      set={(to) => post("setTaskTypePaused", { type: name, paused: to, pauseRevision })}
     />
   );
 }
@@ -137,6 +139,7 @@ function TaskList({ type }: { type: string }): ReactNode {
   const state = selected?.state;
   const filter = { type, state, stage, prefix, ...search };
   const pager = usePager(JSON.stringify(filter));
+  const selection = useSelection<ListedTask>(JSON.stringify(filter));
   const { data: summary, error } = useLive("getTaskType", { type, withSettings: true });
   const live = useLive("listTasks", { ...filter, cursor: pager.cursor }, isSearch ? 30_000 : 2_000);
   useContinuedSearch(isSearch ? live.data : undefined, pager);
@@ -178,6 +181,7 @@ function TaskList({ type }: { type: string }): ReactNode {
       }
     >
       {summary?.paused && <Notice tone="warn">This task type is paused. Workers start no new tasks.</Notice>}
+      {search.key !== undefined && <KeyPauseNotice type={type} name={search.key} />}
       {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}
       {summary && <OutageNotice {...summary} />}
       {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
@@ -202,6 +206,7 @@ function TaskList({ type }: { type: string }): ReactNode {
               {tasks.length > 0 && <p className="table-note muted">{describeOrder(state, sortedBy)}</p>}
               <TaskTable
                 tasks={tasks}
+                selection={selection}
                 empty={
                   cursor === null ? (
                     <Empty title="No matching tasks">

@@ -11,7 +11,7 @@ import { readTasks } from "../../client/work/tasks/store/stored-task.ts";
 import type { TaskReference, TaskState } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import type { Context } from "../route.ts";
+import { type Context, changed, type Guard } from "../route.ts";
 
 export interface AsOf {
   readonly asOf: number;
@@ -42,18 +42,32 @@ export function isAsShown(task: StoredTask, shown: Shown): boolean {
   return task.state === shown.state && isUnchanged(task, shown);
 }
 
-/**
- * Calls `change` if the task passes `test`. Otherwise it returns false.
- * @throws QuorateError `TASK_UNKNOWN`
- */
-export async function ifAsShown(
-  shown: ShownTask,
-  { q, call }: Context,
-  change: () => Promise<boolean>,
-  test: typeof isAsShown = isAsShown,
-): Promise<boolean> {
+/** @throws QuorateError `TASK_UNKNOWN` */
+export async function readTask({ type, id }: TaskReference, { q, call }: Context): Promise<StoredTask> {
   using ctx = new OperationContext(q.store.clock, call);
-  const [task] = await readTasks(q.tasks.type(shown.type).childType.typeContext, [shown.id], false, ctx);
-  if (task === undefined) throw taskUnknown(shown.id);
-  return test(task, shown) && (await change());
+  const [task] = await readTasks(q.tasks.type(type).childType.typeContext, [id], false, ctx);
+  if (task === undefined) throw taskUnknown(id);
+  return task;
+}
+
+function hasMoved({ id, state }: ShownTask): string {
+  return `task "${id}" is no longer ${state}, or has run since it was shown`;
+}
+
+export const taskIsAsShown: Guard<ShownTask> = async (shown, context) =>
+  isAsShown(await readTask(shown, context), shown) ? undefined : hasMoved(shown);
+
+/** For an action on the delay or wait that was shown. */
+export const taskHasNotRun: Guard<ShownTask> = async (shown, context) =>
+  isUnchanged(await readTask(shown, context), shown) ? undefined : hasMoved(shown);
+
+export const isSameTask: Guard<TaskReference & AsOf> = async (shown, context) =>
+  (await readTask(shown, context)).recordKv.createRevision <= shown.asOf
+    ? undefined
+    : `task "${shown.id}" was replaced by another with its ID`;
+
+/** The library's call has its own atomic check of the state, and returns false if the task has moved after the guard. */
+export function requireDone(shown: ShownTask, isDone: boolean, otherCause = ""): null {
+  if (!isDone) throw changed(hasMoved(shown) + otherCause);
+  return null;
 }

@@ -16,9 +16,10 @@ import type { Context } from "../route.ts";
 import { readActivity, type StepFailures, withError } from "./activity.ts";
 import { getCluster } from "./cluster.ts";
 import { readOutcomes } from "./outcomes.ts";
+import type { SagaName } from "./saga-repairs.ts";
 import { MAX_SERVICE_KEYS, missingServices, surveyServices } from "./service-survey.ts";
 import { stepAttempts } from "./step-attempts.ts";
-import { listStuckSagas, type SagaName } from "./transactions.ts";
+import { listStuckSagas } from "./transactions.ts";
 import { MAX_NAMES } from "./work-lists.ts";
 
 export interface Check extends Omit<Result, "findings"> {

@@ -4,7 +4,7 @@ import type { DeadLetter, DeadLetters, TopicDeadLetter, TopicDeadLetters } from 
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { bytesToShow } from "../encryption.ts";
-import { type Action, action, type Context, type Query, query } from "../route.ts";
+import { type Action, action, type Context, changed, IN_THE_WRITE, type Query, query } from "../route.ts";
 import { AS_OF, type AsOf } from "./as-shown.ts";
 import { type Payload, previewBytes } from "./payload.ts";
 import { openTopic } from "./topics.ts";
@@ -87,19 +87,25 @@ export const countDeadLetters: Query<DeadLetterSource, AsOf & { count: number }>
   },
 );
 
-/** Returns false if the letter is gone, or was replayed and has failed again since `asOf`. */
-export const settleDeadLetter: Action<Settlement & { id: string }, boolean> = action(
+const isSettled = (id: string): string => `dead letter ${id} was replayed or dropped since it was shown`;
+
+export const settleDeadLetter: Action<Settlement & { id: string }, null> = action(
   { ...SETTLEMENT, id: required(is.nonEmptyText) },
-  async ({ operation, id, asOf, ...source }, context) => {
-    const letters = await open(source, context);
-    const { kvs } = await context.q.store.range(rangeRequest(letters.prefix + id, { keysOnly: true }), context.call);
-    return kvs.some(({ createRevision }) => createRevision <= asOf) && (await letters[operation](id));
+  async ({ id, asOf, ...source }, context) => {
+    const { prefix } = await open(source, context);
+    const { kvs } = await context.q.store.range(rangeRequest(prefix + id, { keysOnly: true }), context.call);
+    return kvs.some(({ createRevision }) => createRevision <= asOf) ? undefined : isSettled(id);
+  },
+  async ({ operation, id, ...source }, context) => {
+    if (!(await (await open(source, context))[operation](id))) throw changed(isSettled(id));
+    return null;
   },
 );
 
 /** Returns how many were settled. Letters that have arrived since `asOf` are kept. */
 export const settleAllDeadLetters: Action<Settlement, number> = action(
   SETTLEMENT,
+  IN_THE_WRITE,
   async ({ operation, asOf, ...source }, context) => {
     const letters = await open(source, context);
     return await letters[operation === "replay" ? "replayAllAsOf" : "purgeAsOf"](asOf, context.call);

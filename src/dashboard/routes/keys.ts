@@ -1,10 +1,11 @@
 /** Routes for browsing and editing keys. Keys are sent in the encoding of `escaped-bytes.ts`. */
 import { prefixEnd } from "../../client/kv/requests.ts";
-import { type Entry, GrpcStatus, put, QuorateError, remove } from "../../index.ts";
+import { type Entry, put, QuorateError, remove } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { bytesOf } from "../../shared/wire/byte-string.ts";
-import { type Action, action, type NoInput, type Query, query } from "../route.ts";
+import type { HttpError } from "../http.ts";
+import { type Action, action, changed, IN_THE_WRITE, type NoInput, type Query, query } from "../route.ts";
 import { escapeBytes, isPlainText, unescapeBytes } from "./escaped-bytes.ts";
 import { children, LISTING, type Listing, type Paged } from "./key-tree.ts";
 
@@ -89,34 +90,38 @@ export const keyHistory: Query<KeyAt, { rows: KeyVersion[]; next: number | null;
   },
 );
 
-/** Writes only if the key is still at `revision` (0: does not exist). The key keeps its lease. */
-export const putKey: Action<KeyAt & { value: string; escaped?: boolean }, null> = action(
+/**
+ * Writes only if the key is still at `revision` (0: does not exist). The key keeps its lease. `duplicate` means that it
+ * has been given this value since, as after a lost response.
+ */
+export const putKey: Action<KeyAt & { value: string; escaped?: boolean }, { duplicate: boolean }> = action(
   { ...KEY_AT, value: required(is.text), escaped: is.exactBoolean },
+  IN_THE_WRITE,
   async ({ key: name, revision, value, escaped }, { q, call }) => {
-    const key = unescapeBytes(name);
+    const [key, bytes] = [unescapeBytes(name), escaped ? unescapeBytes(value) : Buffer.from(value)];
     const current = await q.kv.get(key, call);
-    const write = put(key, escaped ? unescapeBytes(value) : value, { lease: current?.lease ?? 0n });
+    const write = put(key, bytes, { lease: current?.lease ?? 0n });
     const { succeeded } = await q.kv.if({ key, revision }).then(write).commit(call);
+    if (succeeded) return { duplicate: false };
+    const stored = await q.kv.get(key, call);
+    if (stored === null || Buffer.compare(stored.bytes(), bytes) !== 0) throw conflict(name, revision);
+    return { duplicate: true };
+  },
+);
+
+export const deleteKey: Action<KeyAt, null> = action(
+  KEY_AT,
+  IN_THE_WRITE,
+  async ({ key: name, revision }, { q, call }) => {
+    const key = unescapeBytes(name);
+    const { succeeded } = await q.kv.if({ key, revision }).then(remove(key)).commit(call);
     if (!succeeded) throw conflict(name, revision);
     return null;
   },
 );
 
-export const deleteKey: Action<KeyAt, null> = action(KEY_AT, async ({ key: name, revision }, { q, call }) => {
-  const key = unescapeBytes(name);
-  const { succeeded } = await q.kv.if({ key, revision }).then(remove(key)).commit(call);
-  if (!succeeded) throw conflict(name, revision);
-  return null;
-});
-
-function conflict(key: string, revision: number): QuorateError {
-  const reason = revision === 0 ? "already exists" : `has changed since revision ${revision}`;
-  return new QuorateError(
-    "CONFLICT",
-    GrpcStatus.aborted,
-    `key "${key}" ${reason}, so nothing was written: review its current value`,
-    { retryable: true },
-  );
+function conflict(key: string, revision: number): HttpError {
+  return changed(`key "${key}" ${revision === 0 ? "already exists" : `has changed since revision ${revision}`}`);
 }
 
 function metadataOf({ revision, createRevision, version, lease }: Entry): KeyMetadata {

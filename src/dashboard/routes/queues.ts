@@ -7,6 +7,7 @@ import type { QueueLength } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
+import { PAUSE_CHANGE, type PauseChange, pauseDifference, readPauseRevision, type ShownPause } from "./pauses.ts";
 import {
   MAX_COUNT,
   NAME_FILTER,
@@ -17,7 +18,7 @@ import {
   workerStatus,
 } from "./work-lists.ts";
 
-export interface QueueRow extends QueueLength, WorkerStatus {
+export interface QueueRow extends QueueLength, WorkerStatus, ShownPause {
   readonly name: string;
   /** Unacknowledged messages, including delayed ones and those that consumers hold. */
   readonly depth: number;
@@ -28,16 +29,17 @@ export interface QueueRow extends QueueLength, WorkerStatus {
 export async function queueRow(name: string, context: Context): Promise<QueueRow> {
   const { q, call } = context;
   const queue = q.queue(name);
-  const [length, paused, workers] = await Promise.all([
+  const [length, pauseRevision, workers] = await Promise.all([
     queue.boundedLength(MAX_COUNT, call),
-    queue.isPaused(call),
+    readPauseRevision(queue.layout, context),
     readAvailability({ store: q.store, layout: queue.layout }, call),
   ]);
   const { ready, grouped, delayed, held } = length;
   const depth = ready + grouped + delayed;
   const bounded = (["ready", "grouped", "delayed"] as const).filter((field) => length[field] === MAX_COUNT);
   const lowerBounds = bounded.length === 0 ? [] : (["depth", ...bounded] as const);
-  return { ...length, grouped, name, depth, lowerBounds, ...workerStatus(depth - held, paused, workers, context) };
+  const status = workerStatus(depth - held, pauseRevision > 0, workers, context);
+  return { ...length, grouped, name, depth, lowerBounds, pauseRevision, ...status };
 }
 
 export const listQueues: Query<NameFilter, Rows<QueueRow>> = query(NAME_FILTER, async (filter, context) =>
@@ -48,8 +50,9 @@ export const getQueue: Query<{ name: string }, QueueRow> = query({ name: require
   queueRow(name, context),
 );
 
-export const setQueuePaused: Action<{ name: string; paused: boolean }, null> = action(
-  { name: required(is.text), paused: required(is.exactBoolean) },
+export const setQueuePaused: Action<{ name: string } & PauseChange, null> = action(
+  { name: required(is.text), ...PAUSE_CHANGE },
+  (shown, context) => pauseDifference(shown.name, context.q.queue(shown.name).layout, shown, context),
   async ({ name, paused }, { q, call }) => {
     await (paused ? q.queue(name).pause(call) : q.queue(name).resume(call));
     return null;

@@ -13,6 +13,7 @@ import { type Context, type Query, query } from "../route.ts";
 import { type AsOf, revisionOfType } from "./as-shown.ts";
 import { type Payload, previewJson } from "./payload.ts";
 import { type StepAttempts, stepAttempts } from "./step-attempts.ts";
+import { type Repairable, repairsOf } from "./task-repairs.ts";
 import { STEP_FILTER, type StepFilter, TASK, type TimelineView, timelineView } from "./task-steps.ts";
 import { type KeyPause, keyPause } from "./task-waiting.ts";
 
@@ -21,7 +22,8 @@ export interface TaskView
     AsOf,
     TimelineView,
     StepAttempts,
-    KeyPause {
+    KeyPause,
+    Repairable {
   readonly waitingFor?: readonly TaskWait[];
   readonly attempts?: number;
   readonly reason?: string;
@@ -65,6 +67,7 @@ export const getTask: Query<TaskReference & StepFilter, TaskView> = query(
       asOf: await revisionOfType(task.type, context),
       ...(await stepAttempts(task, waits, context)),
       ...(await keyPause({ ...task, ...details }, context)),
+      ...(await repairsOf({ ...task, state: details.state }, context)),
       ...timelineView(details, task),
       input: previewJson(details.input),
       result: "result" in details ? previewJson(details.result) : null,

@@ -1,11 +1,12 @@
 /** Defines the routes that show a task type's backlogs by key, and change the limits of a key. */
+import { isDeepStrictEqual } from "node:util";
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { namePrefix, textOfPart } from "../../client/kv/names.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import { encodeLimitKey, TaskKeys } from "../../client/work/tasks/format/task/keys.ts";
 import { type KeyLimitChanges, LIMIT_CHANGES } from "../../client/work/tasks/limits/set-limits.ts";
 import { type KeyOverride, overrideAt } from "../../client/work/tasks/store/options/override-format.ts";
-import { required } from "../../shared/arguments/check.ts";
+import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, RequestOp } from "../../shared/wire/kv.ts";
 import { type Action, action, type Context, type Query, query } from "../route.ts";
@@ -46,6 +47,10 @@ function countOp(keys: TaskKeys, limitKey: ByteString): RequestOp {
   return getPrefixOp(keys.keyed(limitKey), { countOnly: true, maxCount: MAX_COUNT });
 }
 
+function limitKeyOf(key: ByteString, prefix: ByteString): ByteString {
+  return key.slice(prefix.length).split("/")[0] ?? "";
+}
+
 async function readKeyPage(
   prefix: ByteString,
   from: ByteString | undefined,
@@ -54,7 +59,7 @@ async function readKeyPage(
 ): Promise<KeyPage> {
   const request = rangeRequest(from ?? prefix, { rangeEnd: prefixEnd(prefix), limit, keysOnly: true, maxCount: 0 });
   const { kvs, more } = await q.store.range(request, call);
-  const limitKeys = [...new Set(kvs.map(({ key }) => key.slice(prefix.length).split("/")[0] ?? ""))];
+  const limitKeys = [...new Set(kvs.map(({ key }) => limitKeyOf(key, prefix)))];
   return { limitKeys, last: more ? limitKeys.at(-1) : undefined };
 }
 
@@ -72,7 +77,16 @@ async function largestBacklogs(keys: TaskKeys, after: ByteString | undefined, co
     sizes.push(...batch.map((limitKey, at) => ({ limitKey, count: counts[at]?.count ?? 0 })));
   }
   const largest = sizes.filter(({ count }) => count > 0).sort((a, b) => b.count - a.count);
-  return { limitKeys: largest.slice(0, PAGE_SIZE).map(({ limitKey }) => limitKey), last };
+  const paused = after === undefined ? await pausedKeys(keys, context) : [];
+  return { limitKeys: [...new Set([...largest.slice(0, PAGE_SIZE).map(({ limitKey }) => limitKey), ...paused])], last };
+}
+
+/** A paused key is listed even without a backlog, so that its pause is seen and can be ended. */
+async function pausedKeys(keys: TaskKeys, { q, call }: Context): Promise<ByteString[]> {
+  const range = { rangeEnd: prefixEnd(keys.overrides), limit: MAX_COMPARED, maxCount: 0 };
+  const { kvs } = await q.store.range(rangeRequest(keys.overrides, range), call);
+  const paused = kvs.filter((kv) => overrideAt([kv], q.store.clock.wallClock()).pausedUntil !== undefined);
+  return paused.slice(0, PAGE_SIZE).map(({ key }) => limitKeyOf(key, keys.overrides));
 }
 
 export const listTaskKeys: Query<TaskKeyFilter, TaskKeyRows> = query(
@@ -98,7 +112,27 @@ export const listTaskKeys: Query<TaskKeyFilter, TaskKeyRows> = query(
   },
 );
 
-export const setTaskKeyLimits: Action<{ type: string; key: string } & KeyLimitChanges, KeyOverride> = action(
-  { type: required(is.text), key: required(is.text), ...LIMIT_CHANGES },
-  ({ type, key, ...changes }, { q, call }) => q.tasks.type(type).setLimits(key, changes, call),
+interface TaskKey {
+  readonly type: string;
+  readonly key: string;
+}
+
+const TASK_KEY: Spec<TaskKey> = { type: required(is.text), key: required(is.text) };
+const NAMES = { concurrency: "concurrency", rate: "rate", pausedUntil: "pause" } as const;
+
+export const getTaskKeyLimits: Query<TaskKey, KeyOverride> = query(TASK_KEY, ({ type, key }, { q, call }) =>
+  q.tasks.type(type).limits(key, call),
+);
+
+/** Only the limits that it changes must be as they were `shown`. */
+export const setTaskKeyLimits: Action<TaskKey & KeyLimitChanges & { shown: KeyOverride }, KeyOverride> = action(
+  { ...TASK_KEY, ...LIMIT_CHANGES, shown: required(is.objectWith("the key's limits")) },
+  async ({ shown, ...input }, context) => {
+    const current = await getTaskKeyLimits.run(input, context);
+    const field = (Object.keys(NAMES) as (keyof KeyOverride)[]).find(
+      (each) => input[each] !== undefined && !isDeepStrictEqual(current[each], shown[each]),
+    );
+    return field && `the ${NAMES[field]} of the key "${input.key}" has changed since it was shown`;
+  },
+  ({ type, key, shown: _, ...changes }, { q, call }) => q.tasks.type(type).setLimits(key, changes, call),
 );

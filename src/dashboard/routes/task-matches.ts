@@ -26,7 +26,7 @@ import type { TaskStage, TaskSummary } from "../../index.ts";
 import { invalidArgument, nested, required, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { AS_BUTTONS } from "../advice.ts";
-import { type Action, action, type Context, type Query, query } from "../route.ts";
+import { type Action, action, type Context, IN_THE_WRITE, type Query, query } from "../route.ts";
 import { isAsShown, revisionOfType, SHOWN, type Shown } from "./as-shown.ts";
 import { FILTER_FIELDS, type FilterFields, filterOf } from "./task-filter.ts";
 
@@ -47,14 +47,14 @@ export interface Matches {
  * Step 0 goes newest first, and the others oldest first. The steps follow those of `cancelAll()`.
  */
 export interface CancelRank {
-  readonly step: 0 | 1 | 2 | 3;
+  readonly step: 0 | 1 | 2 | 3 | 4;
   /** Sorts by the order of submission. */
   readonly age: string;
 }
 
 const PAGE = 250;
 
-const LAST: CancelRank = { step: 3, age: "" };
+const LAST: CancelRank = { step: 4, age: "" };
 
 async function cancelRanks(
   type: string,
@@ -106,6 +106,7 @@ export const changeMatchingTasks: Action<
     operation: required(is.oneOf("retry", "wake", "cancel", "remove")),
     keepSteps: is.exactBoolean,
   },
+  IN_THE_WRITE,
   async ({ type, tasks: counted, operation, keepSteps = false, ...fields }, { q, call }) => {
     if (counted.length > TASKS_PER_CHANGE)
       throw invalidArgument(`changeMatchingTasks: got ${counted.length} tasks; send at most ${TASKS_PER_CHANGE}`);
@@ -133,6 +134,7 @@ export const changeMatchingTasks: Action<
         await cancellation.cancelPage(cancelled, page);
         await cancellation.cancelSetAside();
       }
+      await cancellation.cancelFailed(cancelled, ids, keepSteps);
       return cancellation.count;
     }
     if (operation === "remove") {

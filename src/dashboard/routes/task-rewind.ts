@@ -1,9 +1,19 @@
 /** Defines the routes that rewind a task, preview that, and wake it. */
-import type { TaskRewindResult } from "../../index.ts";
+import { dryRunResult } from "../../client/work/tasks/admin/repair/rewind-expectation.ts";
+import type { TaskRewindOptions, TaskRewindResult } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { type Action, action, type Context, type Query, query } from "../route.ts";
-import { ifAsShown, isUnchanged, type ShownTask } from "./as-shown.ts";
+import { tasksToShow } from "../encryption.ts";
+import { type Action, action, type Context, type Guard, type Query, query } from "../route.ts";
+import {
+  AS_OF,
+  type AsOf,
+  isSameTask,
+  requireDone,
+  revisionOfType,
+  type ShownTask,
+  taskHasNotRun,
+} from "./as-shown.ts";
 import { SHOWN_TASK, STEP, type StepReference } from "./task-steps.ts";
 
 interface Rewind extends StepReference {
@@ -11,6 +21,13 @@ interface Rewind extends StepReference {
   readonly sleeps?: "restart" | "keep";
   readonly includeFailed?: boolean;
   readonly rewindId: string;
+}
+
+/** What the dialog has shown. */
+export interface RewindPreview extends AsOf {
+  readonly expected: TaskRewindResult;
+  /** How many other rewinds the task has had. After one, it can be back at the same steps. */
+  readonly rewinds: number;
 }
 
 const REWIND: Spec<Rewind> = {
@@ -21,22 +38,41 @@ const REWIND: Spec<Rewind> = {
   rewindId: required(is.nonEmptyText),
 };
 
-function rewind(input: Rewind, { q, call }: Context, dryRun: boolean): Promise<TaskRewindResult> {
-  const { type, id, messages, sleeps = "restart", includeFailed = false, rewindId, ...from } = input;
-  const handle = q.tasks.type(type).handle(id);
-  return handle.rewind({ ...call, from, messages, sleeps, includeFailed, id: rewindId, dryRun });
+function rewind(
+  { type, id, kind, name, occurrence, messages, sleeps = "restart", includeFailed = false, rewindId }: Rewind,
+  { q, call }: Context,
+  mode: Pick<TaskRewindOptions, "dryRun" | "expected">,
+): Promise<TaskRewindResult> {
+  const [handle, from] = [q.tasks.type(type).handle(id), { kind, name, occurrence }];
+  return handle.rewind({ ...call, from, messages, sleeps, includeFailed, id: rewindId, ...mode });
 }
 
-export const previewRewind: Query<Rewind, TaskRewindResult> = query(REWIND, (input, context) =>
-  rewind(input, context, true),
+async function countOtherRewinds({ type, id, rewindId }: Rewind, context: Context): Promise<number> {
+  const { rewinds = [] } = await tasksToShow(context)
+    .type(type)
+    .handle(id)
+    .status({ ...context.call, details: true });
+  return rewinds.filter((each) => each.id !== rewindId).length;
+}
+
+export const previewRewind: Query<Rewind, RewindPreview> = query(REWIND, async (input, context) => ({
+  asOf: await revisionOfType(input.type, context),
+  rewinds: await countOtherRewinds(input, context),
+  expected: await rewind(input, context, { dryRun: true }),
+}));
+
+/** The library compares the steps, messages and children in its write. */
+const isNotRewound: Guard<Rewind & RewindPreview> = async (shown, context) =>
+  (await countOtherRewinds(shown, context)) > shown.rewinds
+    ? `task "${shown.id}" was rewound since it was shown`
+    : await isSameTask(shown, context);
+
+export const rewindTask: Action<Rewind & RewindPreview, TaskRewindResult> = action(
+  { ...REWIND, ...AS_OF, expected: required(dryRunResult), rewinds: required(is.integer(0)) },
+  isNotRewound,
+  (input, context) => rewind(input, context, { expected: input.expected }),
 );
 
-export const rewindTask: Action<Rewind, TaskRewindResult> = action(REWIND, (input, context) =>
-  rewind(input, context, false),
+export const wakeTask: Action<ShownTask, null> = action(SHOWN_TASK, taskHasNotRun, async (task, { q, call }) =>
+  requireDone(task, await q.tasks.type(task.type).handle(task.id).wake(call), ", or is not suspended"),
 );
-
-/** Returns false if the task is not suspended, or has run since it was shown. */
-export const wakeTask: Action<ShownTask, boolean> = action(SHOWN_TASK, (task, context) => {
-  const handle = context.q.tasks.type(task.type).handle(task.id);
-  return ifAsShown(task, context, () => handle.wake(context.call), isUnchanged);
-});

@@ -1,4 +1,4 @@
-/** Pages the timeline of a task, and defines the routes that read a whole result, send it a message or retry it from a step. */
+/** Pages the timeline of a task, and defines the routes that read a whole result or retry it from a step. */
 
 import { OperationContext } from "../../client/context/operation-context.ts";
 import { lookUpStep } from "../../client/work/tasks/admin/listing/step-lookup.ts";
@@ -6,10 +6,10 @@ import type { PendingMessage, StepKind, TaskReference, TaskStep, TaskTimeline } 
 import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
 import { parseJsonExactly } from "../../shared/arguments/exact-json.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { tasksToShow, typeToWrite } from "../encryption.ts";
+import { tasksToShow } from "../encryption.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Query, query } from "../route.ts";
-import { ifAsShown, SHOWN, type Shown, type ShownTask } from "./as-shown.ts";
+import { requireDone, SHOWN, type Shown, type ShownTask, taskIsAsShown } from "./as-shown.ts";
 import { type Payload, previewJson } from "./payload.ts";
 
 export interface StepRow extends Omit<TaskStep, "result"> {
@@ -29,22 +29,20 @@ export interface StepFilter {
   readonly page?: number;
 }
 
+/** A `receive` that waits. A rewind starts it again with the same occurrence. */
+export type OpenReceive = Pick<TaskStep, "name" | "occurrence" | "startedAt">;
+
 export interface TimelineView {
   readonly steps: readonly StepRow[];
   /** The number of all steps, whatever the filter. */
   readonly stepCount: number;
   readonly page: number;
   readonly pageCount: number;
+  /** Whatever the filter. */
+  readonly receives: readonly OpenReceive[];
   /** The oldest ones. */
   readonly pendingMessages: readonly PendingMessage[];
   readonly pendingCount: number;
-}
-
-interface Message extends TaskReference {
-  readonly name: string;
-  /** JSON text, because a browser would round large integers. Blank for no value. */
-  readonly value: string;
-  readonly messageId: string;
 }
 
 const ROWS = 50;
@@ -68,28 +66,25 @@ export function timelineView({ steps = [], pendingMessages = [] }: TaskTimeline,
     stepCount: steps.length,
     page,
     pageCount,
+    receives: steps
+      .filter(({ kind, state }) => kind === "receive" && state === "waiting")
+      .map(({ name, occurrence, startedAt }) => ({ name, occurrence, startedAt })),
     pendingMessages: pendingMessages.slice(0, ROWS),
     pendingCount: pendingMessages.length,
   };
 }
 
-export const sendTaskMessage: Action<Message, { duplicate: boolean; warning: string | null }> = action(
-  { ...TASK, name: required(is.text), value: required(is.text), messageId: required(is.text) },
-  async ({ type, id, name, value: text, messageId }, context) => {
-    let warning: string | null = null;
-    const value = parseValue("the value", text, (message) => (warning = message));
-    const handle = (await typeToWrite(type, context)).handle(id);
-    return { ...(await handle.send(name, value, { ...context.call, id: messageId })), warning };
-  },
-);
-
-/** Returns false if the task is not failed, or has changed since it was shown. */
-export const retryTaskFrom: Action<StepReference & Shown, boolean> = action(
+export const retryTaskFrom: Action<StepReference & Shown, null> = action(
   { ...STEP, ...SHOWN },
-  ({ kind, name, occurrence, ...task }, context) => {
-    const handle = context.q.tasks.type(task.type).handle(task.id);
-    return ifAsShown(task, context, () => handle.retry({ ...context.call, from: { kind, name, occurrence } }));
-  },
+  taskIsAsShown,
+  async ({ kind, name, occurrence, ...task }, { q, call }) =>
+    requireDone(
+      task,
+      await q.tasks
+        .type(task.type)
+        .handle(task.id)
+        .retry({ ...call, from: { kind, name, occurrence } }),
+    ),
 );
 
 export const getStepResult: Query<StepReference, Payload | null> = query(

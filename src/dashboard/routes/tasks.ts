@@ -1,24 +1,21 @@
-/** Defines the routes that list task types and tasks, pause and resume types, and submit or change tasks. */
-import { isDeepStrictEqual } from "node:util";
+/** Defines the routes that list task types and tasks. */
 import { listNames } from "../../client/kv/list-names.ts";
-import { parseInput } from "../../client/kv/standard-schema.ts";
 import { readAvailability } from "../../client/work/handlers/outages/registered-outages.ts";
 import { type SettingsView, viewSettings } from "../../client/work/tasks/admin/listing/settings-view.ts";
-import { removeFailed, retryFailed } from "../../client/work/tasks/bulk-changes.ts";
 import { STATE_OF } from "../../client/work/tasks/format/stage.ts";
-import type { TaskPage, TaskPageEntry, TaskReference, TaskStage, TaskStages, TaskState } from "../../index.ts";
-import { required, type Spec } from "../../shared/arguments/check.ts";
+import type { TaskPage, TaskPageEntry, TaskStage, TaskStages, TaskState } from "../../index.ts";
+import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { AS_BUTTONS } from "../advice.ts";
-import { tasksToShow, typeToWrite } from "../encryption.ts";
+import { tasksToShow } from "../encryption.ts";
 import { HttpError } from "../http.ts";
-import { type Action, action, type Context, type Query, query } from "../route.ts";
-import { AS_OF, type AsOf, ifAsShown, isUnchanged, revisionOfType, type ShownTask } from "./as-shown.ts";
+import { type Context, type Query, query } from "../route.ts";
+import { type AsOf, revisionOfType } from "./as-shown.ts";
 import { findByLabels, SEARCH_TYPES } from "./label-search.ts";
+import { readPauseRevision, type ShownPause } from "./pauses.ts";
 import { previewLine, truncate } from "./payload.ts";
 import { type StepAttempts, stepAttempts } from "./step-attempts.ts";
 import { FILTER_FIELDS, type FilterFields, filterOf, parseLabels } from "./task-filter.ts";
-import { parseValue, SHOWN_TASK, TASK } from "./task-steps.ts";
+import { type Repairable, repairsOf } from "./task-repairs.ts";
 import { backoffAttempts, type KeyPause, keyPause } from "./task-waiting.ts";
 import {
   MAX_COUNT,
@@ -32,7 +29,7 @@ import {
   workerStatus,
 } from "./work-lists.ts";
 
-export interface TaskTypeRow extends WorkerStatus {
+export interface TaskTypeRow extends WorkerStatus, ShownPause {
   readonly name: string;
   readonly counts: Record<TaskState, number>;
   /** The states that may have more tasks than were counted. */
@@ -55,7 +52,7 @@ interface TaskQuery extends FilterFields {
 }
 
 export interface TaskRows extends Omit<TaskPage, "tasks" | "examined"> {
-  readonly tasks: readonly (TaskRow & AsOf)[];
+  readonly tasks: readonly (TaskRow & AsOf & Repairable)[];
 }
 
 /** The stages in which a task needs a worker. Blocked tasks count, because only a worker releases them. */
@@ -65,6 +62,8 @@ const NOT_DUE: readonly TaskStage[] = ["delayed", "backingOff", "suspended"];
 const MAX_EXAMINED = 1_000;
 /** The cause of a failed step or child comes after their names. */
 const MAX_REASON = 400;
+/** A list reads the steps of a failed task only up to this size. */
+const MAX_STEP_BYTES = 64 << 10;
 
 export function taskRow({ input, reason, ...task }: TaskPageEntry): TaskRow {
   return {
@@ -84,6 +83,7 @@ async function rowsWithSteps(tasks: readonly TaskPageEntry[], context: Context):
       ...(await stepAttempts(task, task.waitingFor, context)),
       ...(await keyPause(task, context)),
       ...(await backoffAttempts(task, context)),
+      ...(await repairsOf(task, context, MAX_STEP_BYTES)),
     })),
   );
 }
@@ -91,9 +91,9 @@ async function rowsWithSteps(tasks: readonly TaskPageEntry[], context: Context):
 export async function typeRow(name: string, context: Context, maxExamined = 0): Promise<TaskTypeRow> {
   const { q, call } = context;
   const type = q.tasks.type(name);
-  const [found, paused, workers] = await Promise.all([
+  const [found, pauseRevision, workers] = await Promise.all([
     type.boundedStages(MAX_COUNT, { ...call, maxExamined }),
-    type.isPaused(call),
+    readPauseRevision(type.childType.typeContext.layout, context),
     readAvailability(type.childType.typeContext, call),
   ]);
   const counts = { blocked: 0, waiting: found.unexamined, running: 0, done: 0, failed: 0, cancelled: 0 };
@@ -104,8 +104,8 @@ export async function typeRow(name: string, context: Context, maxExamined = 0): 
   );
   const stages = { ...found, lowerBounds: [...new Set([...bounded, ...(found.unexamined > 0 ? NOT_DUE : [])])] };
   const waiting = NEEDS_WORKER.reduce((sum, stage) => sum + found.counts[stage], 0);
-  const status = workerStatus(waiting, paused, workers, context);
-  return { name, counts, lowerBounds, stages, backlog: found.runnable.count, ...status };
+  const status = workerStatus(waiting, pauseRevision > 0, workers, context);
+  return { name, counts, lowerBounds, stages, backlog: found.runnable.count, pauseRevision, ...status };
 }
 
 export const listTaskTypes: Query<NameFilter, Rows<TaskTypeRow>> = query(NAME_FILTER, async (filter, context) =>
@@ -163,96 +163,5 @@ export const listTasks: Query<TaskQuery, TaskRows> = query(
       .type(type)
       .page({ ...filterOf(fields), ...call, cursor: cursor ?? null, limit: PAGE_SIZE, order: "newest", details: true });
     return { ...page, tasks: await rowsWithSteps(page.tasks, context) };
-  },
-);
-
-/**
- * `input` is JSON text, because a browser would round large integers. `duplicate` means that the task exists with this
- * input and key, as after a lost response.
- */
-export const submitTask: Action<
-  TaskReference & { input: string; key?: string; delayMs?: number },
-  { duplicate: boolean; warning: string | null }
-> = action(
-  { ...TASK, input: required(is.text), key: is.text, delayMs: is.number(0) },
-  async ({ type, input: text, ...options }, context) => {
-    let warning: string | null = null;
-    const input = parseValue("the input", text, (message) => (warning = message));
-    const schema = context.q.tasks.inputSchemaOf(type);
-    // A schema may modify its argument.
-    if (schema !== undefined) await parseInput(schema, structuredClone(input), "the input");
-    const task = await (await typeToWrite(type, context)).submit(input, { ...options, ...context.call });
-    if (!task.duplicate) return { duplicate: false, warning };
-    const stored = await task.status({ ...context.call, details: true });
-    if (stored.key === options.key && isDeepStrictEqual(stored.input ?? null, input ?? null))
-      return { duplicate: true, warning };
-    const problem = `task "${task.id}" already exists with another input or key, and was not changed`;
-    throw new HttpError(409, "ALREADY_EXISTS", `${problem}: use another ID for a new task`);
-  },
-);
-
-/** Ends the delay or backoff that was shown, and with `steps` those of the task's steps. Returns false if it has ended. */
-export const runTaskNow: Action<ShownTask & { steps?: boolean }, boolean> = action(
-  { ...SHOWN_TASK, steps: is.exactBoolean },
-  ({ steps = false, ...task }, context) => {
-    const handle = context.q.tasks.type(task.type).handle(task.id);
-    return ifAsShown(task, context, () => handle.reschedule({ ...context.call, delayMs: 0, steps }), isUnchanged);
-  },
-);
-
-export const setTaskTypePaused: Action<{ type: string; paused: boolean }, null> = action(
-  { type: required(is.text), paused: required(is.exactBoolean) },
-  async ({ type, paused }, { q, call }) => {
-    await (paused ? q.tasks.type(type).pause(call) : q.tasks.type(type).resume(call));
-    return null;
-  },
-);
-
-/** Returns false if the task is not as it was shown, or its state does not allow the operation. */
-export const changeTask: Action<
-  ShownTask & { operation: "retry" | "remove" | "cancel"; keepSteps?: boolean },
-  boolean
-> = action(
-  { ...SHOWN_TASK, operation: required(is.oneOf("retry", "remove", "cancel")), keepSteps: is.exactBoolean },
-  ({ operation, keepSteps = false, ...task }, context) => {
-    const [{ call }, { type, id, state }] = [context, task];
-    const handle = context.q.tasks.type(type).handle(id);
-    return ifAsShown(task, context, async () => {
-      if (operation === "retry") return await handle.retry({ ...call, keepSteps });
-      if (operation === "cancel") return await handle.cancel({ ...call, keepSteps });
-      const isFinished = state === "done" || state === "failed" || state === "cancelled";
-      return isFinished && (await handle.remove({ ...call, state }));
-    });
-  },
-);
-
-/** The filter's `state` and `stage` can only be `failed`. */
-type FailedTasks = FilterFields & { readonly type: string };
-
-const FAILED_TASKS: Spec<FailedTasks> = { ...FILTER_FIELDS, type: required(is.text) };
-
-/** The revision is read first, so that every task that an action then changes was counted. */
-export const countFailedTasks: Query<FailedTasks, AsOf & { count: number }> = query(
-  FAILED_TASKS,
-  async ({ type, ...fields }, context) => ({
-    asOf: await revisionOfType(type, context),
-    count: await context.q.tasks.type(type).count({ ...filterOf(fields), ...context.call, state: "failed" }),
-  }),
-);
-
-export const retryFailedTasks: Action<FailedTasks & AsOf & { keepSteps?: boolean }, number> = action(
-  { ...FAILED_TASKS, ...AS_OF, keepSteps: is.exactBoolean },
-  ({ type, asOf, keepSteps = false, ...fields }, { q, call }) => {
-    const { typeContext } = q.tasks.type(type).childType;
-    const options = { ...filterOf(fields), ...call, keepSteps };
-    return retryFailed(typeContext, options, AS_BUTTONS, (task) => isUnchanged(task, { asOf }));
-  },
-);
-
-export const removeFailedTasks: Action<FailedTasks & AsOf, number> = action(
-  { ...FAILED_TASKS, ...AS_OF },
-  ({ type, asOf, ...fields }, { q, call }) => {
-    const { typeContext } = q.tasks.type(type).childType;
-    return removeFailed(typeContext, { ...filterOf(fields), ...call }, (task) => isUnchanged(task, { asOf }));
   },
 );

@@ -1,37 +1,28 @@
-/** Defines the routes that list unfinished distributed transactions, and list, show, retry and cancel stuck sagas. */
+/** Defines the routes that list unfinished distributed transactions, and list and show stuck sagas. */
 import { hasCode } from "../../client/context/operation-context.ts";
 import { listNames } from "../../client/kv/list-names.ts";
-import { readKeys } from "../../client/kv/multi-read.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import { decodeRecord, SagaKeys } from "../../client/transactions/saga/record.ts";
 import { PAGE_SIZE, readLiveSagas } from "../../client/transactions/saga/unfinished.ts";
 import { batchesOf } from "../../client/work/storage/bulk.ts";
-import type { CallOptions, Quorate, SagaStatus, SagaType, TransactionView } from "../../index.ts";
-import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
+import type { CallOptions, Quorate, SagaStatus, TransactionView } from "../../index.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
-import { HttpError } from "../http.ts";
-import { type Action, action, type Query, query } from "../route.ts";
+import { type Context, type Query, query } from "../route.ts";
 import { escapeBytes, unescapeBytes } from "./escaped-bytes.ts";
 import type { Paged } from "./key-tree.ts";
 import { type Outcomes, readOutcomes } from "./outcomes.ts";
+import { KIND, offersIn, SAGA, type SagaName, type SagaOffer, type ShownSaga, statusOf } from "./saga-repairs.ts";
 import { unindexedStuckSagas } from "./unindexed-sagas.ts";
 
-export interface SagaName {
-  readonly kind: "saga" | "tcc";
-  readonly type: string;
-  readonly id: string;
-}
-
-interface StuckSaga extends SagaName {
+export interface StuckSaga extends ShownSaga {
   readonly reason: string | null;
-  readonly startedAt: number;
   readonly unmatched: boolean;
+  /** Set if the request has asked for it. */
+  readonly offer?: SagaOffer;
 }
 
-const KIND = required(is.oneOf("saga", "tcc"));
-const SAGA: Spec<SagaName> = { kind: KIND, type: required(is.text), id: required(is.text) };
 const MAX_ROWS = 100;
 /** The most sagas that a page examines. Only those without an owner count, of which a backlog can have many. */
 const MAX_SCANNED = 5_000;
@@ -49,75 +40,54 @@ export const listTransactions: Query<
 });
 
 export const listStuckSagas: Query<
-  { kind: SagaName["kind"]; cursor?: string },
+  { kind: SagaName["kind"]; cursor?: string; withOffers?: boolean },
   Paged<StuckSaga> & { isSearching: boolean }
-> = query({ kind: KIND, cursor: is.text }, async ({ kind, cursor = "" }, { q, call }) => {
-  const lookUp = async (name: SagaName): Promise<StuckSaga[]> => {
-    const {
-      state,
-      reason,
-      startedAt,
-      unmatched = false,
-    } = await typeOf(q, name).handle(name.id).printableStatus(false, call);
-    return state === "stuck" ? [{ ...name, reason, startedAt, unmatched }] : [];
-  };
-  const stuck: SagaName[] = [];
-  const probes = new Map<string, number | "stuck">();
-  let [scanned, next] = [0, null as string | null];
-  const { byType, isSearching } = await unindexedStuckSagas(q, kind, call);
-  for await (const [keys, kv] of candidates(q, kind, byType, byteString(unescapeBytes(cursor)), call)) {
-    if (stuck.length === MAX_ROWS || scanned++ === MAX_SCANNED) {
-      next = escapeBytes(Buffer.from(kv.key, "latin1"));
-      break;
+> = query(
+  { kind: KIND, cursor: is.text, withOffers: is.exactBoolean },
+  async ({ kind, cursor = "", withOffers }, context) => {
+    const { q, call } = context;
+    const lookUp = async (name: SagaName): Promise<StuckSaga[]> => {
+      const { state, reason, startedAt, audit, unmatched = false } = await statusOf(name, context);
+      return state === "stuck" ? [{ ...name, reason, startedAt, repairs: audit.length, unmatched }] : [];
+    };
+    const stuck: SagaName[] = [];
+    const probes = new Map<string, number | "stuck">();
+    let [scanned, next] = [0, null as string | null];
+    const { byType, isSearching } = await unindexedStuckSagas(q, kind, call);
+    for await (const [keys, kv] of candidates(q, kind, byType, byteString(unescapeBytes(cursor)), call)) {
+      if (stuck.length === MAX_ROWS || scanned++ === MAX_SCANNED) {
+        next = escapeBytes(Buffer.from(kv.key, "latin1"));
+        break;
+      }
+      const saga = unfinishedSaga(kind, keys, kv);
+      if (saga === null) continue;
+      const group = `${saga.name.type}//${saga.shape}`;
+      const probed = probes.get(group) ?? 0;
+      if (!saga.isStuck && probed !== "stuck" && probed < MAX_PROBES) {
+        probes.set(group, (await lookUp(saga.name)).length > 0 ? "stuck" : probed + 1);
+      }
+      if (saga.isStuck || probes.get(group) === "stuck") stuck.push(saga.name);
     }
-    const saga = unfinishedSaga(kind, keys, kv);
-    if (saga === null) continue;
-    const group = `${saga.name.type}//${saga.shape}`;
-    const probed = probes.get(group) ?? 0;
-    if (!saga.isStuck && probed !== "stuck" && probed < MAX_PROBES) {
-      probes.set(group, (await lookUp(saga.name)).length > 0 ? "stuck" : probed + 1);
-    }
-    if (saga.isStuck || probes.get(group) === "stuck") stuck.push(saga.name);
-  }
-  return { rows: (await Promise.all(stuck.map(lookUp))).flat(), next, isSearching };
-});
-
-export const getSaga: Query<SagaName, SagaStatus<unknown> | null> = query(SAGA, (name, { q, call }) =>
-  typeOf(q, name).handle(name.id).printableStatus(false, call),
-);
-
-/** `repairs` is the length of the saga's audit log when the retry was confirmed. */
-export const retrySaga: Action<SagaName & { repairs: number }, null> = action(
-  { ...SAGA, repairs: required(is.integer(0)) },
-  async ({ repairs, ...name }, { q, call, connection }) => {
-    const saga = await typeOf(q, name).handle(name.id).printableStatus(false, call);
-    if (saga.audit.length !== repairs)
-      throw new HttpError(
-        409,
-        "FAILED_PRECONDITION",
-        `the saga ${name.id} was retried or repaired meanwhile: see its state`,
-      );
-    const by = connection?.options.user?.name ?? "dashboard";
-    await typeOf(q, name).operations.retry(name.id, { ...call, by, reason: "retried in the dashboard" });
-    return null;
+    const rows = (await Promise.all(stuck.map(lookUp))).flat();
+    return { rows: withOffers ? await addOffers(rows, context) : rows, next, isSearching };
   },
 );
 
-/** A saga that no definition matches stays stuck after its cancellation, until one compensates it. */
-export const isSagaCancelled: Query<SagaName, boolean> = query(SAGA, async ({ kind, type, id }, { q, call }) => {
-  const key = new SagaKeys(type, kind).of(id).cancel;
-  return (await readKeys(q.store, [key], call)).has(key);
-});
+/** The types are examined in parallel, because finding that one has no definition takes half a second. */
+async function addOffers(rows: readonly StuckSaga[], context: Context): Promise<StuckSaga[]> {
+  const offerOf = offersIn(context);
+  const ofType = (sagas: readonly StuckSaga[]): Promise<StuckSaga[]> =>
+    Array.fromAsync(sagas, async (saga) => ({ ...saga, offer: await offerOf(saga, saga.unmatched) }));
+  return (await Promise.all([...Map.groupBy(rows, ({ type }) => type).values()].map(ofType))).flat();
+}
 
-export const cancelSaga: Action<SagaName, null> = action(SAGA, async (name, { q, call }) => {
-  if (
-    await typeOf(q, name)
-      .handle(name.id)
-      .cancel({ ...call, reason: "cancelled in the dashboard" })
-  )
-    return null;
-  throw invalidArgument(`the saga ${name.id} is past its pivot or finished, so it cannot be cancelled: see its reason`);
-});
+export const getSaga: Query<SagaName, SagaStatus<unknown> & Pick<StuckSaga, "offer">> = query(
+  SAGA,
+  async (name, context) => {
+    const status = await statusOf(name, context);
+    return status.state === "stuck" ? { ...status, offer: await offersIn(context)(name, status.unmatched) } : status;
+  },
+);
 
 /** Yields the records of the sagas that are stuck or have no owner, starting at the key `from`. */
 async function* candidates(
@@ -150,10 +120,6 @@ async function* candidates(
       if (!(error instanceof URIError) && !hasCode(error, "INVALID_ARGUMENT")) throw error;
     }
   }
-}
-
-function typeOf(q: Quorate, { kind, type }: SagaName): SagaType<unknown, unknown> {
-  return (kind === "tcc" ? q.tcc : q.sagas).type(type);
 }
 
 function unfinishedSaga(

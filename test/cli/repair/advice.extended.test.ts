@@ -205,7 +205,7 @@ test("a refused cancellation advises --keep-steps, which --all and the dashboard
   assert.equal(await follow(stderr), "1 cancelled\n");
   const click = { type: "undone", id: "2", ...FAILED, operation: "cancel" };
   await assert.rejects(member.call("changeTask", click), /use "Keep steps and cancel"/);
-  assert.equal(await member.call("changeTask", { ...click, keepSteps: true }), true);
+  await member.call("changeTask", { ...click, keepSteps: true });
   assert.equal((await task("cancel undone --all --state failed")).stdout, "0 cancelled\n");
   assert.equal((await task("cancel undone --all --state failed --keep-steps")).stdout, "1 cancelled\n");
   for (const handle of handles) await assert.rejects(handle.result(), { code: "TASK_CANCELLED" });

@@ -7,7 +7,7 @@ import { readEncryptionKeys } from "../../../src/cli/ui/encryption-keys.ts";
 import { createDashboard } from "../../../src/dashboard/index.ts";
 import { serveDashboard } from "../../../src/dashboard/server.ts";
 import { RunningCommand } from "../../cli/command.ts";
-import { caller, startDashboard } from "../../integrations/dashboard/fixture.ts";
+import { caller, NOW, startDashboard } from "../../integrations/dashboard/fixture.ts";
 import { plantInMessages, plantInTasks, Secrets } from "./planted-secrets.ts";
 import { NEW, OLD, oldCodec } from "./sample-keys.ts";
 
@@ -77,7 +77,7 @@ test("quorate ui encrypts its writes with the keys from a file, and refuses them
   await echo.submit(0);
   for (const [route, input] of [
     ["submitTask", { type: "echo", id: "1", input: '"a"' }],
-    ["sendTaskMessage", { type: "echo", id: "1", name: "m", value: '"b"', messageId: "1" }],
+    ["sendTaskMessage", { type: "echo", id: "1", name: "m", value: '"b"', messageId: "1", ...NOW }],
   ]) {
     await assert.rejects(cluster.call(route, input), { code: "ENCRYPTION_KEY_MISSING", message: /encryptionKeys/ });
     await call(route, input);

@@ -221,6 +221,7 @@ for (const { name, open, skip } of STORES) {
       await fail(...ids);
       await visit("tasks?type=charge&state=failed&prefix=pick-");
       for (const id of ids) await page.getByLabel(`Select ${id}`, { exact: true }).check();
+      await page.mouse.move(0, 0);
       await fail(...Array.from({ length: 23 }, (_, n) => `pick-new${n}`));
       await until("two rows have left", async () => assert.equal(await row("No longer on this page").count(), 2));
       await button("Remove selected").click();
@@ -239,7 +240,7 @@ for (const { name, open, skip } of STORES) {
       await q.store.revokeLease(lease.id);
       await see("changed after you started editing");
       await button("Save").press("Enter");
-      await see("nothing was written");
+      await see("this request changed nothing");
       await button("Keep my draft").click();
       await button("Save").press("Enter");
       await confirm("Save", "creates a permanent key");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { z } from "zod";
 import { serveDashboard } from "../../../src/dashboard/server.ts";
-import { caller, type DashboardUnderTest, startDashboard } from "./fixture.ts";
+import { CHANGED, caller, type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 
 let d: DashboardUnderTest;
@@ -38,9 +38,9 @@ test("an action leaves a task alone that has finished, failed again or been repl
 
   for (const id of ["again", "done"])
     for (const operation of ["retry", "remove"])
-      assert.equal(await call("changeTask", { ...row[id], operation }), false);
-  assert.equal(await call("changeTask", { ...row.replaced, operation: "cancel" }), false);
-  assert.equal(await call("runTaskNow", row.replaced), false);
+      await assert.rejects(call("changeTask", { ...row[id], operation }), CHANGED);
+  await assert.rejects(call("changeTask", { ...row.replaced, operation: "cancel" }), CHANGED);
+  await assert.rejects(call("runTaskNow", row.replaced), CHANGED);
   assert.equal(await call("changeMatchingTasks", { type: "charge", tasks: counted, operation: "remove" }), 1);
   assert.deepEqual(await Array.fromAsync(type.list(), ({ id }) => id), ["again", "done", "finished", "replaced"]);
 });
@@ -74,10 +74,10 @@ for (const kind of ["queue", "topic"]) {
     const { count, asOf } = await call("countDeadLetters", source);
     assert.equal(count, 2);
     const replay = () => call("settleDeadLetter", { ...source, operation: "replay", id, asOf: shownAt });
-    assert.equal(await replay(), true);
+    await replay();
     await send("new");
     await rejectMessages(receiver.consumer(), 2, "bounced");
-    assert.equal(await replay(), false);
+    await assert.rejects(replay(), CHANGED);
     assert.equal(await call("settleAllDeadLetters", { ...source, operation: "drop", asOf }), 1);
     assert.equal(await call("settleAllDeadLetters", { ...source, operation: "replay", asOf }), 0);
     const left = await Array.fromAsync(receiver.deadLetters.list(), ({ value }) => value);
@@ -89,7 +89,8 @@ for (const overlap of ["allow", "skip"]) {
   test(`a repeated run of a schedule with overlap ${overlap} submits one task, even once that has finished`, async () => {
     const { q, call } = d;
     await q.schedules.put(overlap, { cron: "0 3 * * *", task: overlap, overlap });
-    const run = { name: overlap, runId: await call("newRunId", {}) };
+    const [{ digest }] = (await call("listSchedules", { search: overlap })).rows;
+    const run = { name: overlap, digest, runId: await call("newRunId", {}) };
     const first = await call("triggerSchedule", run);
     assert.equal(first.duplicate, false);
     assert.deepEqual(await call("triggerSchedule", run), { ...first, duplicate: true });

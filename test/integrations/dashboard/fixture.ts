@@ -17,6 +17,9 @@ export const NOW: AsOf = { asOf: Number.MAX_SAFE_INTEGER };
 export const FAILED: Shown = { ...NOW, state: "failed" };
 export const WAITING: Shown = { ...NOW, state: "waiting" };
 
+/** The error of an action whose subject has changed. */
+export const CHANGED = { status: 409, code: "CONFLICT" };
+
 export interface DashboardUnderTest extends AsyncDisposable {
   readonly q: Quorate;
   /** The dashboard's base URL, with a trailing slash. */

@@ -9,9 +9,11 @@ test("the dashboard ranks backlogs by key, and pages through them and the overri
   await d.q.tasks.type(type).submitAll([...small, "k5", "k5", "ü/1", "ü/1", "z"].map((key) => ({ input: null, key })));
   const rate = { limit: 5, windowMs: 1_000 };
   const changed = small.slice(0, 20);
-  await Promise.all(changed.map((key) => d.call("setTaskKeyLimits", { type, key, concurrency: 2, rate })));
-  assert.deepEqual(await d.call("setTaskKeyLimits", { type, key: "k5", rate: null }), { concurrency: 2 });
-  await assert.rejects(d.call("setTaskKeyLimits", { type, key: "k5", concurrency: 0 }), { status: 400 });
+  await Promise.all(changed.map((key) => d.call("setTaskKeyLimits", { type, key, concurrency: 2, rate, shown: {} })));
+  assert.deepEqual(await d.call("setTaskKeyLimits", { type, key: "k5", rate: null, shown: { rate } }), {
+    concurrency: 2,
+  });
+  await assert.rejects(d.call("setTaskKeyLimits", { type, key: "k5", concurrency: 0, shown: {} }), { status: 400 });
   const bothPages = async (overridden) => {
     const first = await d.call("listTaskKeys", { type, overridden });
     const second = await d.call("listTaskKeys", { type, overridden, after: first.next });

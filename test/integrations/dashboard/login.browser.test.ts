@@ -7,7 +7,7 @@ import { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { ETCD, ETCDCTL, missing, output } from "../../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
-import { caller, type DashboardUnderTest, post, startDashboard } from "./fixture.ts";
+import { caller, type DashboardUnderTest, NOW, post, startDashboard } from "./fixture.ts";
 import { listen } from "./mounted.ts";
 
 const ANN = { name: "ann", password: "a" };
@@ -92,7 +92,7 @@ for (const target of ["quorate", "etcd"] as const) {
       assert.partialDeepStrictEqual((await ann("listWorkers", {})).rows, [{ pid: process.pid }]);
       assert.partialDeepStrictEqual(await ann("getOverview", {}), { waiting: 200, lackingWorker: 0, denied: "queue" });
       const { id } = await type.submit(null, { delayMs: 1e9 });
-      const message = { type: "resize", id, name: "approval", value: "1", messageId: "m" };
+      const message = { type: "resize", id, name: "approval", value: "1", messageId: "m", ...NOW };
       await assert.rejects(ann("sendTaskMessage", message), { status: 403 });
       assert.equal((await ann("getTask", { type: "resize", id })).pendingCount, 0);
     });

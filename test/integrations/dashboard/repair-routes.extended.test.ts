@@ -34,7 +34,8 @@ test("results and outputs are decrypted only with the dashboard's own keys, and 
       assert.doesNotMatch(text, encryptionKeys ? /encrypted/ : /50000|quorate\.enc/);
     }
   }
-  for (const outcome of ["rewound", "duplicate"]) assert.equal((await d.call("rewindTask", REWIND)).outcome, outcome);
+  const rewind = { ...REWIND, ...(await d.call("previewRewind", REWIND)) };
+  for (const outcome of ["rewound", "duplicate"]) assert.equal((await d.call("rewindTask", rewind)).outcome, outcome);
   await assert.rejects(d.call("getStepResult", QUOTE), { status: 404 });
 });
 
@@ -68,7 +69,7 @@ test("a reader can inspect and preview, but change nothing", { skip: missing(ETC
   }
   const changeMatchingTasks = { type: "order", tasks: [{ id: "1", ...WAITING }], operation: "remove" };
   for (const [route, input] of Object.entries({
-    rewindTask: REWIND,
+    rewindTask: { ...REWIND, ...(await ann("previewRewind", REWIND)) },
     wakeTask: { ...TASK, ...WAITING },
     changeMatchingTasks,
   }))

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
-import { FAILED, startDashboard } from "./fixture.ts";
+import { CHANGED, FAILED, NOW, startDashboard } from "./fixture.ts";
 import { runManySteps, startOrder } from "./step-data.ts";
 
 const d = await startDashboard();
@@ -9,7 +9,7 @@ after(() => d.close());
 test("a suspended task shows its steps, its wait and its child, and gets a repeated message once", async () => {
   await using order = await startOrder(d.q, "order");
   const task = { type: "order", id: "1" };
-  const send = (name, value, messageId) => d.call("sendTaskMessage", { ...task, name, value, messageId });
+  const send = (name, value, messageId) => d.call("sendTaskMessage", { ...task, ...NOW, name, value, messageId });
   const sent = await Promise.all([1, 2].map(() => send("note", '{"a":1,"a":2}', "n")));
   assert.equal(sent.filter(({ duplicate }) => duplicate).length, 1);
   assert.match(sent[0].warning, /the key "a" twice/);
@@ -50,11 +50,11 @@ test("a suspended task shows its steps, its wait and its child, and gets a repea
 test("a failed task is retried from one occurrence of a step", async () => {
   await using order = await startOrder(d.q, "retried");
   const from = { ...FAILED, type: "retried", id: "1", kind: "step", name: "charge", occurrence: 2 };
-  assert.equal(await d.call("retryTaskFrom", from), false);
+  await assert.rejects(d.call("retryTaskFrom", from), CHANGED);
   await order.task.send("approval", "fail");
   await assert.rejects(order.task.result(), /rejected/);
   await assert.rejects(d.call("retryTaskFrom", { ...from, occurrence: 3 }), { status: 400, message: /has no step/ });
-  assert.equal(await d.call("retryTaskFrom", from), true);
+  await d.call("retryTaskFrom", from);
   await assert.rejects(order.task.result(), /rejected/);
   assert.deepEqual(order.runs, [1, 2, 2]);
 });

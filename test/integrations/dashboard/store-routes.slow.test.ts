@@ -152,7 +152,7 @@ test("a stuck saga is found and retried", async () => {
   await reaches("stuck");
   assert.deepEqual(await stuck(), [[name.type, name.id]]);
   broken = false;
-  await d.call("retrySaga", { ...name, repairs: 0 });
+  await d.call("retrySaga", { ...name, repairs: 0, startedAt: (await d.call("getSaga", name)).startedAt });
   await reaches("done");
   assert.deepEqual(await stuck(), []);
 });
@@ -169,7 +169,7 @@ test("a saga without a definition is found and cancelled", async () => {
     },
     WAIT,
   );
-  await d.call("cancelSaga", name);
+  await d.call("cancelSaga", { ...name, repairs: 0, startedAt: (await d.call("getSaga", name)).startedAt });
   assert.equal((await d.call("getSaga", name))?.state, "compensated");
 });
 

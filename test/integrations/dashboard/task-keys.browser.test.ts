@@ -18,8 +18,8 @@ test("a key is limited, paused, resumed and reset in the browser", { skip: missi
   await page.getByLabel("Pause until").fill("2100-01-01T08:00");
   await button("Apply").click();
   await page.getByText("5 per 1 min").waitFor();
-  await button("Resume").click();
-  await button("Resume").waitFor({ state: "detached" });
+  await button("Resume key").click();
+  await button("Resume key").waitFor({ state: "detached" });
   assert.deepEqual(await type.limits(key), { concurrency: 3, rate: { limit: 5, windowMs: 60_000 } });
   await button("Reset limits").click();
   await button("Reset limits", page.getByRole("dialog")).click();

@@ -3,7 +3,7 @@ import { after, before, describe, it } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { bytes, json } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
+import { CHANGED, type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 
 describe("dashboard routes for queues, topics, tasks and schedules", () => {
@@ -22,11 +22,12 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
       const { rows } = await d.call("listDeadLetters", { name });
       assert.deepEqual(rows[0]?.body, { text: "00 ff", format: "hex", size: 2, truncated: false });
       const replay = { name, operation: "replay", id: rows[0].id, asOf: rows[0].asOf } as const;
-      assert.equal(await d.call("settleDeadLetter", replay), true);
-      assert.equal(await d.call("settleDeadLetter", replay), false);
-      await d.call("setQueuePaused", { name, paused: true });
+      await d.call("settleDeadLetter", replay);
+      await assert.rejects(d.call("settleDeadLetter", replay), CHANGED);
+      await d.call("setQueuePaused", { name, paused: true, pauseRevision: 0 });
       assert.partialDeepStrictEqual(await d.call("getQueue", { name }), { depth: 1, dead: 0, paused: true });
-      await d.call("setQueuePaused", { name, paused: false });
+      const { pauseRevision } = await d.call("getQueue", { name });
+      await d.call("setQueuePaused", { name, paused: false, pauseRevision });
       await using consumer = queue.consumer();
       assert.deepEqual([...((await consumer.receive())[0]?.value ?? [])], [0, 255]);
     });
@@ -45,10 +46,7 @@ describe("dashboard routes for queues, topics, tasks and schedules", () => {
       assert.deepEqual([first.rows.length, second.rows.length, second.next], [25, 2, null]);
       const last = second.rows[1];
       assert.ok(last);
-      assert.equal(
-        await d.call("settleDeadLetter", { ...source, operation: "replay", id: last.id, asOf: last.asOf }),
-        true,
-      );
+      await d.call("settleDeadLetter", { ...source, operation: "replay", id: last.id, asOf: last.asOf });
       await using consumer = group.consumer();
       assert.equal(String((await consumer.receive())[0]?.value), last.body?.text);
     });

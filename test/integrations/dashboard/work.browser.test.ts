@@ -4,7 +4,7 @@ import type { Browser, Locator, Page } from "playwright-core";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
-import { type DashboardUnderTest, startDashboard, WAITING } from "./fixture.ts";
+import { CHANGED, type DashboardUnderTest, startDashboard, WAITING } from "./fixture.ts";
 import { runManySteps, startOrder } from "./step-data.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 
@@ -174,7 +174,7 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
       .locator("summary", { hasText: "declined" })
       .waitFor();
     await see("backoff of step charge, ends in");
-    assert.equal(await d.call("runTaskNow", { type: "manual", id: "1", ...WAITING }), false);
+    await assert.rejects(d.call("runTaskNow", { type: "manual", id: "1", ...WAITING }), CHANGED);
     assert.equal((await d.call("submitTask", { type: "manual", id: "1", input: '"<img src=x>"' })).duplicate, true);
 
     await (await type.submit(null, { id: "2" })).result();

@@ -62,12 +62,19 @@ export function rewind(
   task: TaskHandle<string>,
   operator: Operator,
   options: Partial<TaskRewindOptions> = {},
+  checksDryRun = false,
 ): Promise<boolean> {
   return repeatFrom(task, operator, async (from) => {
     const call = { from, messages: "keep", ...options } as const;
+    const checked = checksDryRun && { expected: await task.rewind({ ...call, dryRun: true }) };
     const { fenced } = operator.fleet.limits;
     fenced.add(task.id);
-    const { outcome } = await task.rewind(call).finally(() => fenced.delete(task.id));
+    const { outcome } = await task
+      .rewind({ ...call, ...checked })
+      .catch((error: QuorateError) =>
+        /check a new dry run/.test(error.message) ? { outcome: "refused" } : Promise.reject(error),
+      )
+      .finally(() => fenced.delete(task.id));
     if (call.id && outcome === "rewound" && (await task.rewind(call)).outcome === "rewound")
       operator.trial.report("once: a rewind's ID was used twice", task.id);
     return outcome === "rewound";
@@ -122,6 +129,7 @@ export const CALLS: Record<string, Call> = {
   "TaskRewindOptions.dryRun": on(STARTED, {}, ({ id }, { observer }) =>
     observer.types.flow.handle(id).rewind({ from: "first", messages: "discard", dryRun: true }),
   ),
+  "TaskRewindOptions.expected": on(STARTED, {}, (task, operator) => rewind(task, operator, {}, true)),
   "TaskHandle.wake": on({ stage: "suspended" }, SHORT, (task) => task.wake()),
   "RescheduleOptions.priority": on({ state: ["blocked", "waiting"] }, DELAYED, (task, { random }) =>
     task.reschedule({ priority: random.below(10) }),

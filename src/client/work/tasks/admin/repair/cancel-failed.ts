@@ -54,7 +54,8 @@ export async function cancelFailed(
   return await reopenCancelled(typeContext, { id, history, stored }, data, ctx.callOptions(), ctx);
 }
 
-function mayHaveCompensated(id: string, data: StepData): boolean {
+/** Whether a cancellation needs `keepSteps`. */
+export function mayHaveCompensated(id: string, data: StepData): boolean {
   try {
     const { followers, retried } = prepareRetry(id, new Map(data), undefined, { late: new Map() });
     if (retried.length > 0) return followers !== null;

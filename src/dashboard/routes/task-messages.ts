@@ -1,0 +1,64 @@
+/** Defines the route that sends a message to a task. */
+import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
+import { readKeys } from "../../client/kv/multi-read.ts";
+import { lookUpStep } from "../../client/work/tasks/admin/listing/step-lookup.ts";
+import { PATHS } from "../../client/work/tasks/format/steps/step-format.ts";
+import type { TaskReference } from "../../index.ts";
+import { nested, required } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { tasksToShow, typeToWrite } from "../encryption.ts";
+import { type Action, action, type Guard } from "../route.ts";
+import { AS_OF, type AsOf, isSameTask, readTask } from "./as-shown.ts";
+import { type OpenReceive, parseValue, TASK } from "./task-steps.ts";
+
+interface Message extends TaskReference, AsOf {
+  readonly name: string;
+  /** JSON text, because a browser would round large integers. Blank for no value. */
+  readonly value: string;
+  readonly messageId: string;
+  /** The wait that the page has shown for this name. */
+  readonly wait?: Omit<OpenReceive, "name">;
+}
+
+/** A message must not reach a later wait than the one that it answers. A repetition passes, and is a duplicate. */
+const isStillAwaited: Guard<Message> = async (message, context) => {
+  const [{ q, call }, { type, id, name, wait, messageId }] = [context, message];
+  const replaced = await isSameTask(message, context);
+  if (replaced !== undefined || wait === undefined) return replaced;
+  const { typeContext } = tasksToShow(context).type(type).handle(id);
+  using ctx = new OperationContext(q.store.clock, call);
+  const step = await lookUpStep(
+    typeContext,
+    id,
+    { kind: "receive", name, occurrence: wait.occurrence },
+    ctx,
+    "inspect",
+  ).catch(
+    // A finished task has dropped the message that it received.
+    (error: unknown) => (hasCode(error, "RESULT_NOT_STORED") ? undefined : Promise.reject(error)),
+  );
+  if (step?.state === "waiting" && step.startedAt === wait.startedAt) return undefined;
+  const isRepetition =
+    (await readKeys(q.store, [typeContext.keys.steps(id) + PATHS.messageId(messageId)], ctx)).size > 0;
+  // A finished task refuses a new message itself.
+  if (isRepetition || (await readTask(message, context)).record.state !== "open") return undefined;
+  return `the wait of task "${id}" for "${name}" has ended since it was shown`;
+};
+
+export const sendTaskMessage: Action<Message, { duplicate: boolean; warning: string | null }> = action(
+  {
+    ...TASK,
+    ...AS_OF,
+    name: required(is.text),
+    value: required(is.text),
+    messageId: required(is.text),
+    wait: nested<Message["wait"] & object>({ occurrence: required(is.integer(1)), startedAt: required(is.number(0)) }),
+  },
+  isStillAwaited,
+  async ({ type, id, name, value: text, messageId }, context) => {
+    let warning: string | null = null;
+    const value = parseValue("the value", text, (message) => (warning = message));
+    const handle = (await typeToWrite(type, context)).handle(id);
+    return { ...(await handle.send(name, value, { ...context.call, id: messageId })), warning };
+  },
+);
