@@ -41,7 +41,8 @@ describe("an action whose subject has changed", { skip: missing(CHROMIUM), concu
         await interfere(d.q, name, stack);
         keys = await keysOf(d.q, name);
       };
-      if (asks) await page.getByRole("button", named).click();
+      // By keyboard, because the page would hold still under the mouse.
+      if (asks) await page.getByRole("button", named).press("Enter");
       if (asks || (await dialog.isVisible())) {
         await dialog.waitFor();
         await change();

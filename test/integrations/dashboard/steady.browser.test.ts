@@ -63,7 +63,7 @@ describe("lists, dialogs and cancellations in the browser", { skip: missing(CHRO
   test("a confirmation stays when its row has left the page", async () => {
     await failTasks(d.q, "pushed", ["old"], "declined");
     await visit("tasks?type=pushed");
-    await button("Remove").click();
+    await button("Remove").press("Enter");
     await d.q.tasks.type("pushed").submitAll(numbered(40).map((id) => ({ id, input: null })));
     await page.locator("a", { hasText: /^old$/ }).waitFor({ state: "detached" });
     await button("Remove", dialog()).press("Enter");
