@@ -68,6 +68,6 @@ function repairsFor(id: string, { data, late }: FailedSteps): Repairs {
     return { accepted: [...accepted, "retry"], hasCleanups };
   } catch (error) {
     if (!hasCode(error, "FAILED_PRECONDITION")) throw error;
-    return { accepted, hasCleanups, refusal: messageIn(AS_BUTTONS, error as Error) };
+    return { accepted, hasCleanups, refusal: messageIn(AS_BUTTONS, error) };
   }
 }
