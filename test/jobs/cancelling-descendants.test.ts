@@ -66,11 +66,12 @@ const UNTOUCHED = ["done", "waiting", "waiting", "waiting"];
 
 for (const [name, cancel] of Object.entries(BULK)) {
   for (const end of Object.keys(ENDS)) {
-    const isOpen = end !== "has failed" && end !== "has succeeded";
-    test(`${name} ${isOpen ? "cancels" : "leaves"} the descendants of a task that ${end}, and changes no others`, async () => {
+    // The filter of `cancelAll` leaves out failed tasks.
+    const ends = end === "has failed" ? name === "the dashboard" : end !== "has succeeded";
+    test(`${name} ${ends ? "cancels" : "leaves"} the descendants of a task that ${end}, and changes no others`, async () => {
       const { run, q, statesOf } = await setUpFamilies(end);
-      assert.equal(await run(cancel(q)), Number(isOpen));
-      assert.deepEqual([await statesOf("mine"), await statesOf("other")], [isOpen ? CANCELLED : UNTOUCHED, UNTOUCHED]);
+      assert.equal(await run(cancel(q)), Number(ends));
+      assert.deepEqual([await statesOf("mine"), await statesOf("other")], [ends ? CANCELLED : UNTOUCHED, UNTOUCHED]);
     });
   }
 
