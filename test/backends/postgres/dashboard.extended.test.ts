@@ -56,6 +56,7 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("getCluster", {}, /"schema":"shop","revision":\d+,"sizeBytes":\d{5}.*"readMs":\d/);
     await check("getOverview", {}, /"failedTasks":2,"deadLetters":3/);
     await check("listKeys", {}, /feature-flags/);
+    await check("listReadable", {}, /^\[\]$/);
     const { revision } = await check("getKey", { key, revision: 0 }, /checkout/);
     await check("keyHistory", { key, revision }, /checkout.*"value":"\{\}"/);
     await check("deleteKey", { key, revision }, /^null$/);
