@@ -9,6 +9,8 @@ import { events } from "./api.ts";
 const TARGETS = "tbody:has(button, input), tbody a, :is(.page-header, .notice) button";
 
 let held: Element | null = null;
+/** The button that was clicked last, until the mouse leaves it. It rests there while the user watches for the outcome. */
+let used: Element | null = null;
 
 function hold(element: Element | null): void {
   if (element === held) return;
@@ -18,15 +20,22 @@ function hold(element: Element | null): void {
 
 function follow(event: PointerEvent | WheelEvent): void {
   const isTouch = "pointerType" in event && event.pointerType === "touch";
-  hold(!isTouch && event.target instanceof Element ? event.target.closest(TARGETS) : null);
+  const target = !isTouch && event.target instanceof Element ? event.target.closest(TARGETS) : null;
+  if (target !== used) used = null;
+  hold(used === null ? target : null);
+}
+
+function releaseButton(): void {
+  if (!held?.matches("button")) return;
+  used = held;
+  hold(null);
 }
 
 document.addEventListener("pointermove", follow);
 document.addEventListener("wheel", follow, { passive: true });
 document.documentElement.addEventListener("pointerleave", () => hold(null));
 window.addEventListener("hashchange", () => hold(null));
-// The mouse rests on the button that was used, while the user watches for the outcome.
-events.addEventListener("refresh", () => held?.matches("button") && hold(null));
+document.addEventListener("click", releaseButton);
 
 export function isHeld(): boolean {
   return held?.isConnected === true;

@@ -99,7 +99,7 @@ describe("the dashboard in a browser", { skip: missing(CHROMIUM) }, () => {
     await d.q.kv.put("conflict", "theirs");
     await shows(page, "changed after you started editing");
     await button(page, "Save").click();
-    await shows(page, "nothing was written");
+    await shows(page, "this request changed nothing");
     assert.equal((await d.q.kv.get("conflict"))?.value, "theirs");
     await button(page, "Keep my draft").click();
     await button(page, "Save").click();
