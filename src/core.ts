@@ -409,6 +409,7 @@ export { TopicMessage } from "./client/work/topics/topic-message.ts";
 export type { Clock, Random, Scheduled } from "./environment.ts";
 export type { BuiltInErrorCode, ErrorCode } from "./error-codes.ts";
 export { GrpcStatus, hasCode, InvariantViolation, QuorateError } from "./errors.ts";
+export type { Classes, ClassOptions } from "./shared/arguments/classes.ts";
 export {
   type ByteString,
   type Compare,

@@ -13,6 +13,7 @@ export type BuiltInErrorCode =
   | "CALL"
   | "CANCELLED"
   | "CHANGED_PATH"
+  | "CLASS_NOT_REGISTERED"
   | "CLOSED"
   | "CLUSTER_CHANGED"
   | "CLUSTER_ID_MISMATCH"

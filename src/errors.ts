@@ -155,3 +155,12 @@ export function unreachable(value: never, description: string): never {
 
 /** The errors that were made from stored steps. */
 export const errorCopies: WeakSet<object> = new WeakSet();
+
+/** The first inner errors of each copy that has lost its list. Reading the copy's `errors` fails the task. */
+export const shortenedErrors: WeakMap<object, unknown> = new WeakMap();
+
+/** Returns `errors` of a thrown value, for the library's own use. A getter or a proxy may throw. */
+export function innerErrorsOf(thrown: unknown): unknown {
+  const error: Partial<AggregateError> = Object(thrown);
+  return shortenedErrors.has(error) ? shortenedErrors.get(error) : error.errors;
+}

@@ -1,8 +1,10 @@
 /** Sets up a client subcommand: connects according to its options, and prints in the requested output format. */
+
 import type { Command } from "commander";
 import type { Quorate } from "../client/api/quorate.ts";
 import type { CallOptions } from "../client/connection/store.ts";
 import { hasCode } from "../client/context/operation-context.ts";
+import { type Classes, registryOf } from "../shared/arguments/classes.ts";
 import { escapeControls } from "../shared/arguments/control-characters.ts";
 import { stayAlive } from "../shared/node/hold-process.ts";
 import { ClusterClient, type CommandClient } from "./client/client.ts";
@@ -123,16 +125,18 @@ export async function openQuorate(
 
 /**
  * Like `withClient`, but passes a `Quorate` library client to `run`.
- * @param options `ttlMs` is the session TTL; `signal` aborts the connection attempt
+ * @param options `ttlMs` is the session TTL; `signal` aborts the connection attempt; `classes` is set by a command that
+ * runs handlers, and any other shows the JSON of instances
  */
 export async function withQuorate<T>(
   terminal: Terminal,
   command: Command,
-  options: { readonly ttlMs?: number; readonly signal?: AbortSignal },
+  options: { readonly ttlMs?: number; readonly signal?: AbortSignal; readonly classes?: Classes },
   run: (context: LibraryContext) => Promise<T>,
 ): Promise<T> {
   const context = createCommandContext(terminal, command);
   const q = await openQuorate(connectionOf(command, terminal), options);
+  registryOf(q.store).add(options.classes).isLenient = options.classes === undefined;
   try {
     return await run({ ...context, q });
   } catch (error) {

@@ -1,16 +1,19 @@
 /** One call of an isolated handler, in the worker: what the child receives, its requests, and its abort. */
+
 import { AsyncResource } from "node:async_hooks";
 import { clearTimeout, setTimeout } from "node:timers";
 import { ON_NOT_READY } from "../client/context/snooze.ts";
 import type { UnavailableError } from "../client/context/unavailable.ts";
 import { TASK_INFO, type TaskInfo } from "../client/work/tasks/format/task/task-info.ts";
 import { runIdOf } from "../client/work/tasks/worker/attempt/run-id.ts";
+import { isError } from "../errors.ts";
+import { CLASSES, ClassRegistry } from "../shared/arguments/classes.ts";
 import { AbortWatch } from "./abort-watch.ts";
 import { type Kind, MEMBERS } from "./contexts.ts";
 import { MAX_TIMER_MS } from "./options.ts";
-import { pack } from "./packed-errors.ts";
+import { pack, unpack } from "./packed-errors.ts";
 import type { Outcome, Request, Run } from "./protocol.ts";
-import { replicate, restore } from "./replicas.ts";
+import { instanceOf, replicate, restore } from "./replicas.ts";
 import { activeTrace } from "./telemetry.ts";
 import { portable } from "./values.ts";
 
@@ -18,6 +21,7 @@ export interface Context {
   readonly signal: AbortSignal;
   readonly [ON_NOT_READY]?: (error: Error) => void;
   readonly [TASK_INFO]?: TaskInfo;
+  readonly [CLASSES]?: ClassRegistry;
   readonly [member: string]: unknown;
 }
 
@@ -28,6 +32,7 @@ const MAX_WAIT_SHARE = 0.25;
 
 export class Call {
   readonly request: Run;
+  readonly classes: ClassRegistry;
   /** Set by the pool while the call waits, and then by its child. */
   onAbort: (reason: unknown) => void = () => undefined;
   readonly #context: Context;
@@ -42,11 +47,12 @@ export class Call {
   /** @throws if the context is already aborted, or the input cannot be sent */
   constructor(kind: Kind, input: unknown, context: Context) {
     const fields = Object.fromEntries(MEMBERS[kind].fields.map((name) => [name, context[name]]));
+    const classes = (this.classes = context[CLASSES] ?? new ClassRegistry());
     this.request = {
       type: "run",
-      input: portable(input, "input"),
-      fields: portable(fields, kind) as Run["fields"],
-      state: kind === "task" ? stateOf(context) : { value: null },
+      input: portable(input, "input", (part) => instanceOf(part, classes)),
+      fields: portable<never>(fields, kind, () => undefined),
+      state: kind === "task" ? stateOf(context, classes) : { value: null },
       runId: kind === "task" ? runIdOf(context) : undefined,
       info: context[TASK_INFO],
       trace: activeTrace(),
@@ -98,9 +104,14 @@ export class Call {
     return await this.#invoke(request);
   }
 
-  resolve(value: unknown): void {
-    this.#end();
-    this.#outcome.resolve(value);
+  settle(outcome: Outcome): void {
+    try {
+      if ("thrown" in outcome) throw unpack(outcome.thrown, this.classes);
+      this.#outcome.resolve(restore(outcome, this.classes));
+      this.#end();
+    } catch (error) {
+      this.reject(error);
+    }
   }
 
   reject(error: unknown): void {
@@ -115,7 +126,7 @@ export class Call {
     if (method === "extend" && !("extend" in context)) return undefined;
     const owner = method.startsWith("guard.") ? (context["guard"] as Context) : context;
     const run = owner[method.replace("guard.", "")] as (...values: unknown[]) => unknown;
-    return this.#scope.runInAsyncScope(run, owner, ...args.map(restore));
+    return this.#scope.runInAsyncScope(run, owner, ...args.map((each) => restore(each, this.classes)));
   }
 
   #abort(reason: unknown): void {
@@ -132,12 +143,12 @@ export class Call {
 }
 
 /** An unreadable checkpoint fails only a handler that reads it. */
-function stateOf(context: Context): Outcome {
+function stateOf(context: Context, classes: ClassRegistry): Outcome {
   try {
     const state = context["state"];
     // Only checks the state. Unlike its copy, a replica keeps the fields of errors.
-    portable(state, "task.state", true);
-    return replicate(state);
+    portable(state, "task.state", (part) => isError(part) || classes.find(part));
+    return replicate(state, classes);
   } catch (error) {
     return { thrown: pack(error) };
   }

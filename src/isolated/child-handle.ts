@@ -4,10 +4,13 @@
  *     loading ──▶ idle ◀──▶ busy
  *        └─────────┴─────────┴──▶ stopping
  */
+
 import type { ChildProcess } from "node:child_process";
 import { clearTimeout, setTimeout } from "node:timers";
 import { reasonOf } from "../client/context/error-message.ts";
+import { UNAVAILABLE_CODE, UnavailableError } from "../client/context/unavailable.ts";
 import { GrpcStatus, QuorateError } from "../errors.ts";
+import { warnOnce } from "../shared/arguments/warning.ts";
 import { afterLastOutput } from "../shared/node/inherited-pipes.ts";
 import { HAS_GROUPS, killGroup, killTree, TASKKILL_MS } from "../shared/node/process-tree.ts";
 import { runtime } from "../shared/node/runtime.ts";
@@ -18,7 +21,7 @@ import { type Launched, launch } from "./launch.ts";
 import type { Settings } from "./options.ts";
 import { pack, unpack } from "./packed-errors.ts";
 import { type Outcome, PIPES, type Request, STARTED, type ToChild, type ToParent } from "./protocol.ts";
-import { replicate, restore } from "./replicas.ts";
+import { replicate } from "./replicas.ts";
 
 const IDLE_MS = 60_000;
 /** Windows has no signals, so Node exits with this code where it would raise SIGABRT. */
@@ -47,6 +50,8 @@ export class ChildHandle {
   #unstarted = 0;
   #callsLeft: number;
   #isNew = true;
+  /** The names in the module's export `classes`. */
+  #classes: readonly string[] = [];
   #cause = "";
 
   constructor(settings: Settings, events: ChildEvents) {
@@ -73,6 +78,8 @@ export class ChildHandle {
   }
 
   run(call: Call): void {
+    const missing = call.classes.names.find((name) => !this.#classes.includes(name));
+    if (missing !== undefined) return call.refuse(classMissing(this.#settings.url, missing));
     try {
       this.#send(call.request);
     } catch (error) {
@@ -116,18 +123,19 @@ export class ChildHandle {
     else if (message.type === "ended") this.#onEnded(message.outcome, message.isNearLimit);
     else if (message.type === "notLoaded") this.#failLoading(unpack(message.error));
     else if (message.type === "loaded" && this.state === "loading") {
+      this.#classes = message.classes;
       this.#events.onLoaded();
       this.#becomeIdle();
     }
   }
 
   #onRequest(request: Request): void {
-    const { id } = request;
-    if (id === undefined) this.#call?.notify(request);
-    else {
-      void this.#call
-        ?.respond(request)
-        .then((value) => this.#send({ type: "response", id, outcome: replicate(value) }))
+    const [{ id }, call] = [request, this.#call];
+    if (id === undefined) call?.notify(request);
+    else if (call !== null) {
+      void call
+        .respond(request)
+        .then((value) => this.#send({ type: "response", id, outcome: replicate(value, call.classes) }))
         .catch((error: unknown) => this.#send({ type: "response", id, outcome: { thrown: pack(error) } }));
     }
   }
@@ -138,8 +146,7 @@ export class ChildHandle {
       this.#send({ type: "stop" });
       return;
     }
-    if ("value" in outcome) this.#call?.resolve(restore(outcome));
-    else this.#call?.reject(unpack(outcome.thrown));
+    this.#call?.settle(outcome);
     this.#call = null;
     if (isNearLimit || this.#callsLeft <= 0) this.#stop();
     else this.#becomeIdle();
@@ -222,4 +229,14 @@ export class ChildHandle {
     const pipe = this.#pipes[PIPES.toChild];
     if (pipe?.writable === true) pipe.write(frameOf(message));
   }
+}
+
+/** Without the class, the child would return an instance as its JSON, which the worker cannot tell from plain data. */
+function classMissing(url: string, name: string): UnavailableError {
+  const problem = `isolated: ${url} lacks the client's class ${JSON.stringify(name)}`;
+  const remedy = "export the client option classes from that module, under the name classes";
+  warnOnce(`${problem}, so its work is given back without using attempts: ${remedy}`, "QUORATE_CLASS_NOT_REGISTERED");
+  return Object.defineProperty(new UnavailableError(`${problem}: ${remedy}`), UNAVAILABLE_CODE, {
+    value: "CLASS_NOT_REGISTERED",
+  });
 }

@@ -1,13 +1,17 @@
 /** Copies thrown values between processes. A structured clone would drop an error's name, code and other properties. */
+
 import { inspect } from "node:util";
 import { SnoozeError } from "../client/context/snooze.ts";
 import { UnavailableError } from "../client/context/unavailable.ts";
 import { NonRetryableError } from "../client/work/handlers/non-retryable.ts";
 import { isError, QuorateError } from "../errors.ts";
-import { portable } from "./values.ts";
+import { ClassRegistry } from "../shared/arguments/classes.ts";
+import { scalarJsonOf } from "../shared/arguments/error-filters.ts";
+import { instanceOf, restore, type Substitute } from "./replicas.ts";
+import { isClonedWhole, type Portable, portable } from "./values.ts";
 
 export type Packed =
-  | { readonly value: unknown }
+  | Portable<Substitute | { readonly error: Packed }>
   | {
       readonly className: string | undefined;
       readonly properties: readonly (readonly [name: string, value: Packed, enumerable: boolean])[];
@@ -32,13 +36,18 @@ const CLASSES = new Map<string, abstract new (...args: never) => Error>(
   }),
 );
 const MAX_DEPTH = 8;
+const NO_CLASSES = new ClassRegistry();
 
-/** Never throws. A value that is not plain data becomes its description. */
-export function pack(thrown: unknown, ancestors: readonly unknown[] = []): Packed {
+/** Never throws. A value that the copy of a step's error would not keep becomes its description. */
+export function pack(thrown: unknown, classes: ClassRegistry = NO_CLASSES, ancestors: readonly unknown[] = []): Packed {
   try {
-    if (!isError(thrown)) return { value: portable(thrown, "the error") };
+    if (!isError(thrown)) {
+      return portable(thrown, "the error", (part) =>
+        isError(part) ? { error: pack(part, classes, ancestors) } : (instanceOf(part, classes) ?? scalarOf(part)),
+      );
+    }
     if (ancestors.length === MAX_DEPTH || ancestors.includes(thrown)) return { value: `[${String(thrown)}]` };
-    const inner = (value: unknown): Packed => pack(value, [...ancestors, thrown]);
+    const inner = (value: unknown): Packed => pack(value, classes, [...ancestors, thrown]);
     const own = Object.keys(thrown);
     const names = new Set([
       ...["name", "message", "stack", "code", "cause"].filter((name) => name in thrown),
@@ -60,6 +69,11 @@ export function pack(thrown: unknown, ancestors: readonly unknown[] = []): Packe
   }
 }
 
+function scalarOf(value: object): Substitute | undefined {
+  const ready = isClonedWhole(value) ? undefined : scalarJsonOf(value);
+  return ready === undefined ? undefined : { ready };
+}
+
 function read(error: Error, name: PropertyKey): unknown {
   try {
     return Reflect.get(error, name);
@@ -68,14 +82,26 @@ function read(error: Error, name: PropertyKey): unknown {
   }
 }
 
-export function unpack(packed: Packed): unknown {
-  if ("value" in packed) return packed.value;
+export function unpack(packed: Packed, classes: ClassRegistry = NO_CLASSES): unknown {
+  if ("value" in packed) {
+    const substitutes = new Map<unknown, Substitute>();
+    for (const [placeholder, kind] of packed.substitutes ?? [])
+      substitutes.set(
+        placeholder,
+        typeof kind === "object" && "error" in kind ? { ready: unpack(kind.error, classes) } : kind,
+      );
+    return restore({ ...packed, substitutes }, classes);
+  }
   const error: Error = Reflect.construct(Error, [], CLASSES.get(packed.className ?? "") ?? Error);
   const define = (name: PropertyKey, value: unknown, enumerable = false): void => {
     Object.defineProperty(error, name, { value, enumerable, writable: true, configurable: true });
   };
-  for (const [name, value, enumerable] of packed.properties) define(name, unpack(value), enumerable);
+  for (const [name, value, enumerable] of packed.properties) define(name, unpack(value, classes), enumerable);
   for (const [key, value] of packed.marks) define(Symbol.for(key), value);
-  if (packed.errors !== undefined) define("errors", packed.errors.map(unpack));
+  if (packed.errors !== undefined)
+    define(
+      "errors",
+      packed.errors.map((inner) => unpack(inner, classes)),
+    );
   return error;
 }

@@ -38,9 +38,9 @@ export type Outcome = Replica | { readonly thrown: Packed };
 
 export interface Run {
   readonly type: "run";
-  readonly input: unknown;
+  readonly input: Replica;
   readonly info: TaskInfo | undefined;
-  readonly fields: Readonly<Record<string, unknown>>;
+  readonly fields: Replica;
   readonly state: Outcome;
   readonly runId: string | undefined;
   readonly trace: Carrier | undefined;
@@ -62,7 +62,7 @@ export type ToChild =
 
 export type ToParent =
   | Request
-  | { readonly type: "loaded" }
+  | { readonly type: "loaded"; readonly classes: readonly string[] }
   | { readonly type: "imported"; readonly report: object }
   | { readonly type: "notLoaded"; readonly error: Packed }
   | { readonly type: "ended"; readonly outcome: Outcome; readonly isNearLimit: boolean };

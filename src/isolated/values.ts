@@ -1,27 +1,52 @@
 /** Prepares inputs and the data of errors for the structured clone algorithm, which silently drops classes. */
+
 import { types } from "node:util";
 import { GrpcStatus, QuorateError } from "../errors.ts";
+import { lostPartsOf } from "../shared/arguments/lost-parts.ts";
 
 export function refusal(problem: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", GrpcStatus.invalidArgument, `isolated: ${problem}`);
 }
 
+/** Has the form of a `Replica`. */
+export interface Portable<Substitute> {
+  readonly value: unknown;
+  readonly substitutes?: ReadonlyMap<unknown, Substitute>;
+  readonly lost?: ReadonlyMap<object, readonly string[]>;
+}
+
 /**
  * Copies a value for the other process.
+ * @param substituteOf accepts an object that is not plain data, and says what is sent in its place
  * @throws QuorateError `INVALID_ARGUMENT` with the path of a part that cannot be copied
  */
-export function portable(root: unknown, name: string, allowsErrors = false): unknown {
+export function portable<Substitute>(
+  root: unknown,
+  name: string,
+  substituteOf: (value: object) => Substitute | undefined,
+): Portable<Substitute> {
+  const substitutes = new Map<unknown, Substitute>();
+  const lost = new Map<object, readonly string[]>();
   const copies = new Map<object, unknown>();
   const copy = (value: unknown, path: string): unknown => {
     if (typeof value === "function" || typeof value === "symbol") throw notPortable(path, `a ${typeof value}`);
-    if (typeof value !== "object" || value === null || isClonedWhole(value)) return value;
-    if (allowsErrors && types.isNativeError(value)) return value;
+    if (typeof value !== "object" || value === null) return value;
     if (copies.has(value)) return copies.get(value);
     if (types.isPromise(value)) throw notPortable(path, "a promise");
-    const remember = <T>(target: T): T => {
+    const remember = <T extends object>(target: T): T => {
+      const names = lostPartsOf(value);
+      if (names.length > 0) lost.set(target, names);
       copies.set(value, target);
       return target;
     };
+    const substitute = substituteOf(value);
+    if (substitute !== undefined) {
+      const placeholder = {};
+      copies.set(value, placeholder);
+      substitutes.set(placeholder, substitute);
+      return placeholder;
+    }
+    if (isClonedWhole(value)) return value;
     if (Array.isArray(value)) {
       const items = remember<unknown[]>([]);
       for (const item of value) items.push(copy(item, `${path}[${items.length}]`));
@@ -46,7 +71,8 @@ export function portable(root: unknown, name: string, allowsErrors = false): unk
     for (const [key, item] of Object.entries(value)) fields[key] = copy(item, `${path}.${key}`);
     return fields;
   };
-  return copy(root, name);
+  const value = copy(root, name);
+  return { value, ...(substitutes.size > 0 && { substitutes }), ...(lost.size > 0 && { lost }) };
 }
 
 export function isClonedWhole(value: object): boolean {
@@ -56,5 +82,7 @@ export function isClonedWhole(value: object): boolean {
 }
 
 function notPortable(path: string, what: string): QuorateError {
-  return refusal(`${path} is ${what}, which cannot be sent to another process: use plain data`);
+  return refusal(
+    `${path} is ${what}, which cannot be sent to another process: use plain data, or the client option classes`,
+  );
 }

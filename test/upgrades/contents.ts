@@ -1,4 +1,5 @@
 /** Describes and reads the contents of a fixture. The release that wrote the fixture records them in contents.json. */
+
 import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/index.ts";
 import { completions } from "./scenarios/completions.ts";
@@ -19,6 +20,7 @@ import { limitedRetries } from "./scenarios/limited-retries.ts";
 import { marked } from "./scenarios/marked.ts";
 import { partitions } from "./scenarios/partitions.ts";
 import { pausedSchedule } from "./scenarios/paused-schedule.ts";
+import { registeredClasses } from "./scenarios/registered-classes.ts";
 import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
@@ -62,6 +64,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "replica-hints": replicaHints,
   ...stableNames,
   "typed-values": typedValues,
+  "registered-classes": registeredClasses,
   "dependency-outcomes": dependencyOutcomes,
   "settled-outcomes": settledOutcomes,
   labels,

@@ -226,3 +226,55 @@ test("reading data that the copy lacks fails the task before a wrong branch, but
     "",
   );
 });
+
+test("an error inside plain data is kept, as in Prisma's meta, and loses its request and credentials", async () => {
+  const inner = Object.assign(new Error("duplicate", { cause: { constraint: { fields: ["email"] } } }), {
+    config: { url: "planted" },
+  });
+  const thrown = Object.assign(new Error(), { meta: { modelName: "User", inner, token: "planted" } });
+  const { value, warnings, stored } = await caught(thrown, ({ meta }) => [meta.modelName, meta.inner.cause.constraint]);
+  assert.deepEqual([value, warnings, stored.includes("planted")], [["User", { fields: ["email"] }], "", false]);
+});
+
+/** Asserts that a `catch` block fails its task by reading `path`, before it can start a step. */
+async function assertLost(thrown, read, path) {
+  let refunds = 0;
+  const handler = (_, task) =>
+    task.step("pay", fail(thrown)).catch((error) => read(error) ?? task.step("refund", () => ++refunds));
+  await assert.rejects(setUpHandler().resultOf(handler), (error) => error.message.includes(`has read ${path},`));
+  assert.equal(refunds, 0);
+}
+
+test("an instance whose JSON is a string or a number is kept as that, but no URL, row or bytes", async () => {
+  const [price, count] = ["1.10", 3].map((json) => Object.create({ toJSON: () => json }));
+  const row = Object.create({ toJSON: () => ({ email: "planted" }) });
+  const lost = { link: new URL("https://a/planted"), row, bytes: Buffer.from("planted") };
+  const thrown = Object.assign(new Error(), { price, cart: { counts: [count] }, ...lost });
+  const { value, stored } = await caught(thrown, (error) => [error.price, error.cart.counts]);
+  assert.deepEqual([value, stored.includes("planted")], [["1.10", [3]], false]);
+  for (const name of Object.keys(lost)) await assertLost(thrown, (error) => error[name], `error.${name}`);
+});
+
+test("the items of a validation error keep their message and type, and no other field reads as undefined", async () => {
+  class Item {
+    readonly message = "invalid";
+    readonly type = "notNull Violation";
+    readonly path = "email";
+    readonly instance = new Map([["row", "planted"]]);
+  }
+  const thrown = Object.assign(new Error(), { errors: Array.from({ length: 12 }, () => new Item()) });
+  const { value, stored } = await caught(thrown, ({ errors }) => errors.map(({ message, type }) => [message, type]));
+  assert.deepEqual([value, stored.includes("planted")], [Array(12).fill(["invalid", "notNull Violation"]), false]);
+  await assertLost(thrown, ({ errors }) => errors[0].path, "error.errors[0].path");
+});
+
+test("a lost list of errors, cause or getter of a response is not read in a shortened form, but can be printed", async () => {
+  const many = new AggregateError(Array.from({ length: 2_000 }, () => new Error("one of many")));
+  await assertLost(many, ({ errors }) => errors.length, "error.errors");
+  const unkept = new Error("no", { cause: Object.assign(new Map(), { reason: "closed" }) });
+  await assertLost(unkept, ({ cause }) => cause.reason, "error.cause.reason");
+  const failed = Object.assign(new Error("no"), { response: new Response("") });
+  await assertLost(failed, ({ response }) => response.redirected, "error.response.redirected");
+  const print = (error, task) => (task.log(error), JSON.stringify(error), inspect({ error }).includes("one of many"));
+  for (const thrown of [many, unkept, failed]) assert.equal((await caught(thrown, print)).value, thrown === many);
+});

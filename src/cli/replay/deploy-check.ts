@@ -1,6 +1,6 @@
 /** Replays histories against a worker's module. The module gets a client that cannot write, and no worker is started. */
 import type { Command } from "commander";
-import { Quorate, type QuorateOptions } from "../../client/api/quorate.ts";
+import { Quorate } from "../../client/api/quorate.ts";
 import type { TaskModule } from "../../client/api/worker-module.ts";
 import type { Store } from "../../client/connection/store.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
@@ -45,7 +45,6 @@ export class DeployCheck {
   readonly #flags: ReplayFlags;
   readonly #groups = new ReplayGroups();
   readonly #warnings: string[] = [];
-  #clientOptions: QuorateOptions = {};
   #status: string;
 
   constructor(terminal: Terminal, file: string, flags: ReplayFlags) {
@@ -88,7 +87,10 @@ export class DeployCheck {
     ).unref();
     const store = new ReadOnlyStore({ clock: clientClock(), random: nodeRandom() }, source);
     process.env["QUORATE_REPLAY"] = "1";
-    const candidates = await find(await this.#define((await loadWorkerModule(this.#file)).module, store));
+    const { module, options } = await loadWorkerModule(this.#file);
+    const candidates = await find(
+      await this.#define(module, new Quorate(store, { classes: options.classes ?? {} }), store),
+    );
     guard.startWatchdog(this.#flags.timeout);
     const remaining = candidates.values();
     let done = 0;
@@ -105,8 +107,8 @@ export class DeployCheck {
     if (done === 0) this.#warnings.push("no task has steps, so nothing was checked");
   }
 
-  async #define(module: TaskModule, store: ReadOnlyStore): Promise<Workflows> {
-    const [q, file] = [new Quorate(store, this.#clientOptions), this.#file];
+  async #define(module: TaskModule, q: Quorate, store: ReadOnlyStore): Promise<Workflows> {
+    const file = this.#file;
     const handlers = await (async () => (typeof module === "function" ? await module(q) : module))().catch(
       (error: unknown) => {
         if (store.lastRefusal === undefined) throw error;

@@ -8,6 +8,7 @@ import type { TaskBatchHandler } from "../../client/work/tasks/worker/batch-task
 import { type TaskWorker, type TaskWorkerOptions, WORKER } from "../../client/work/tasks/worker/task-worker.ts";
 import type { TaskApiOptions } from "../../http/api/options.ts";
 import { checkOptions, pick, type Spec, STRICT } from "../../shared/arguments/check.ts";
+import { classesOption } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { jsonText } from "../commands/work-arguments.ts";
 import { usageError } from "../failure.ts";
@@ -28,6 +29,7 @@ const OPTIONS_EXPORT = "quorateWorker";
 
 const OPTIONS: Spec<WorkerProcessOptions> = {
   logger: is.logger,
+  classes: classesOption,
   shutdown: is.callback,
   shutdownTimeoutMs: is.timeout,
   api: is.secret(is.objectWith("", "types"), "an object { types, authorize }"),

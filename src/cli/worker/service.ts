@@ -69,7 +69,7 @@ export class WorkerService {
       const loaded = await this.#starting(loadWorkerModule(this.#file), `${this.#file} to load`);
       options = loaded.options;
       if (this.#flags.logFormat === undefined) log.logger = options.logger;
-      const connection = { ttlMs: this.#flags.ttl, signal };
+      const connection = { ttlMs: this.#flags.ttl, signal, classes: options.classes ?? {} };
       await withQuorate(this.#terminal, command, connection, ({ q }) => this.#serve(q, loaded.module, options));
       // Closing the client can still complete or fail a task.
       const counts = Object.fromEntries([...this.#workers].map(([type, worker]) => [type, worker.counts]));

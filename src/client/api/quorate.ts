@@ -21,6 +21,7 @@
 
 import type { Logger } from "../../environment.ts";
 import { checkOptions, ignoringFalsy, nested, type Rule, rule, type Spec } from "../../shared/arguments/check.ts";
+import { type Classes, classesOption, registryOf } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions, Store, StoreState } from "../connection/store.ts";
@@ -89,6 +90,11 @@ export interface QuorateOptions {
    * a long call that the store is serving. `defaultTimeoutMs` replaces it. Default 15 s; `Infinity` waits through any outage.
    */
   readonly outageTimeoutMs?: number;
+  /**
+   * The classes whose instances survive in the values of tasks, schedules and sagas, by stable names.
+   * @example `{ Decimal: { class: Decimal, fromJSON: (json) => new Decimal(json) } }`
+   */
+  readonly classes?: Classes;
   /** Settings for coordinating and recovering distributed transactions. */
   readonly transactions?: TransactionsOptions;
   /** Receives the client's warnings and final failures as structured fields: a pino or winston logger, or `console`. */
@@ -99,6 +105,7 @@ export const QUORATE: Spec<QuorateOptions> = {
   sessionTtlMs: is.positiveDuration,
   defaultTimeoutMs: is.positiveLimit,
   outageTimeoutMs: is.positiveLimit,
+  classes: classesOption,
   transactions: nested(TRANSACTIONS),
   logger: ignoringFalsy(is.logger),
 };
@@ -156,6 +163,7 @@ export class Quorate implements AsyncDisposable {
     options = checkOptions("Quorate", options, QUORATE);
     const { sessionTtlMs, defaultTimeoutMs, outageTimeoutMs, transactions, logger } = options;
     this.store = store;
+    registryOf(store).add(options.classes);
     setDefaultTimeout(store, defaultTimeoutMs, outageTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
     this.kv = Kv.on(store);

@@ -13,6 +13,7 @@
  */
 
 import type { Logger } from "../../environment.ts";
+import type { Classes } from "../../shared/arguments/classes.ts";
 import type { StandardSchema } from "../kv/standard-schema.ts";
 import type { BatchOptions } from "../work/handlers/batches/options.ts";
 import type { RunningTask } from "../work/tasks/run/workflow-context.ts";
@@ -35,6 +36,8 @@ export interface TaskWork extends TaskOptions, TaskWorkerOptions {
 export interface WorkerProcessOptions {
   /** Receives the messages of the command and its client, unless `--log-format` is given. */
   readonly logger?: Logger;
+  /** The client option `classes`. */
+  readonly classes?: Classes;
   /** Runs after the drain, when the client has closed. It also runs after a fatal error or an interrupted start. */
   readonly shutdown?: () => unknown;
   /** How long `shutdown` may take, in ms; default 10,000. */

@@ -3,10 +3,12 @@
  * field is stored as null, and an `Omission` beside the value makes a read of it throw.
  */
 
+import type { ClassRegistry } from "../../shared/arguments/classes.ts";
+import { gettersOf, lostPartsOf, withLostParts } from "../../shared/arguments/lost-parts.ts";
 import { type NotStored, resultNotStored, warnNotStored, withUnreadable } from "../../shared/arguments/result.ts";
-import { kindOf } from "../../shared/arguments/survey.ts";
+import { kindOf, type SurveyOptions } from "../../shared/arguments/survey.ts";
 import { type Serialized, serialize, typedValue } from "./serialize.ts";
-import type { TypeNote } from "./type-note.ts";
+import { failOnRead, type Reading, type TypeNote } from "./type-note.ts";
 
 /** Says what a stored value lacks. A value that is not an object is missing entirely. */
 export interface Omission extends NotStored {
@@ -29,19 +31,21 @@ const MAX_LISTED_BYTES = 1_024;
 export const MAX_RESULT_BYTES: number = 14 * 2 ** 20;
 const UNLIMITED = { maxBytes: Number.POSITIVE_INFINITY };
 
+/** With `isPlain`, the reader gets only JSON, without a note of its types. */
+type Form = Pick<SurveyOptions, "isPlain" | "classes">;
+
 /**
  * Returns the stored form of a result. Never throws.
  * @param description names the value in warnings
- * @param isPlain set if the reader gets only JSON, without a note of its types
  */
-export function storedResult(given: unknown, description: string, isPlain = false): StoredResult {
+export function storedResult(given: unknown, description: string, form: Form): StoredResult {
   if (given === undefined) return { value: undefined };
-  const whole = serialize(given, { maxBytes: MAX_RESULT_BYTES, isPlain });
+  const whole = serialize(given, { ...form, maxBytes: MAX_RESULT_BYTES });
   if (!("problem" in whole)) return parsed(whole);
   const why = { problem: whole.problem };
   warnNotStored(description, why);
   try {
-    if (whole.isTooLarge) return smallFields(given, why, isPlain);
+    if (whole.isTooLarge) return smallFields(given, why, form);
   } catch {
     // A proxy or a getter has thrown.
   }
@@ -53,8 +57,8 @@ function parsed({ json, types }: Serialized): StoredResult {
 }
 
 /** Keeps the smallest fields that fit together. If any field cannot be kept, the others may be a client's credentials. */
-function smallFields(given: unknown, why: NotStored, isPlain: boolean): StoredResult {
-  if (!isRecord(given)) return { value: null, notStored: why };
+function smallFields(given: unknown, why: NotStored, form: Form): StoredResult {
+  if (!isRecord(given, form.classes)) return { value: null, notStored: why };
   const sizes: { readonly name: string; readonly bytes: number }[] = [];
   const kept = new Map<string, unknown>();
   let total = 0;
@@ -62,7 +66,7 @@ function smallFields(given: unknown, why: NotStored, isPlain: boolean): StoredRe
     // Bounds the work for an object with many large fields.
     const maxBytes = total > 4 * MAX_RESULT_BYTES ? MAX_LISTED_BYTES : MAX_RESULT_BYTES;
     const field = Object.defineProperty({}, name, { get: () => given[name], enumerable: true });
-    const one = serialize(field, { maxBytes, isPlain });
+    const one = serialize(field, { ...form, maxBytes });
     if ("problem" in one && !one.isTooLarge) return { value: null, notStored: { problem: one.problem } };
     const bytes = "problem" in one ? MAX_RESULT_BYTES + 1 : encoder.encode(one.json).length;
     kept.set(name, "problem" in one ? null : given[name]);
@@ -76,7 +80,8 @@ function smallFields(given: unknown, why: NotStored, isPlain: boolean): StoredRe
     omitted.push(name);
     total -= bytes;
   }
-  return partial(serialize(Object.fromEntries(kept), { ...UNLIMITED, isPlain }), why, omitted);
+  const fields = withLostParts(Object.fromEntries(kept), gettersOf(given));
+  return partial(serialize(fields, { ...form, ...UNLIMITED }), why, omitted);
 }
 
 function partial(fields: ReturnType<typeof serialize>, why: NotStored, omitted: readonly string[]): StoredResult {
@@ -85,11 +90,16 @@ function partial(fields: ReturnType<typeof serialize>, why: NotStored, omitted: 
 }
 
 /** Omits an object's largest fields until its JSON has at most `maxBytes`. Omits any other value entirely. */
-export function shorten({ value, types, notStored }: StoredResult, maxBytes: number, why: NotStored): StoredResult {
-  const typed = typedValue(value, types);
-  if (!isRecord(typed) || !isRecord(value)) return { value: null, notStored: why };
+export function shorten(
+  { value, types, notStored }: StoredResult,
+  maxBytes: number,
+  why: NotStored,
+  classes: ClassRegistry,
+): StoredResult {
+  const typed = typedValue(value, types, { classes, description: "the result", isLenient: true });
+  if (!isRecord(typed, classes) || !isRecord(value)) return { value: null, notStored: why };
   let excessBytes = jsonBytes(value) - maxBytes;
-  const kept = { ...typed };
+  const kept = withLostParts({ ...typed }, lostPartsOf(typed));
   const omitted = new Set(notStored === undefined ? [] : omittedFields(value, notStored));
   const sizes = Object.entries(value).map(([name, field]) => ({ name, bytes: jsonBytes(field) }));
   for (const { name, bytes } of sizes.sort((a, b) => b.bytes - a.bytes)) {
@@ -99,25 +109,25 @@ export function shorten({ value, types, notStored }: StoredResult, maxBytes: num
     excessBytes -= bytes - "null".length;
   }
   if (excessBytes > 0) return { value: null, notStored: why };
-  return partial(serialize(kept, UNLIMITED), why, [...omitted]);
+  return partial(serialize(kept, { ...UNLIMITED, classes }), why, [...omitted]);
 }
 
 /**
  * Sets `target[name]` to a stored result. Reading an omitted part throws `RESULT_NOT_STORED`.
- * @param description names the value in the error: `the output of step pay`
+ * @throws QuorateError `CLASS_NOT_REGISTERED`, `INVALID_VALUE`
  */
 export function withResult<Target extends object, Name extends string>(
   target: Target,
   name: Name,
   { value: json, types, notStored }: StoredResult,
-  description: string,
+  reading: Reading,
 ): Target & Record<Name, unknown> {
-  let value = typedValue(json, types);
+  let value = typedValue(json, types, reading);
   const result = target as Target & Record<Name, unknown>;
   if (notStored !== undefined) {
-    const error = resultNotStored(description, notStored);
+    const error = resultNotStored(reading.description, notStored);
     if (!isRecord(value)) return withUnreadable(result, name, error);
-    const fields = { ...value };
+    const fields = withLostParts({ ...value }, lostPartsOf(value), failOnRead(reading));
     for (const field of omittedFields(value, notStored)) withUnreadable(fields, field, error);
     value = fields;
   }
@@ -145,6 +155,6 @@ function omittedFields(value: Readonly<Record<string, unknown>>, { fields }: Omi
 }
 
 /** The fields of an object with `toJSON`, a `Map` or an error are not those of its JSON. */
-function isRecord(value: unknown): value is Readonly<Record<string, unknown>> {
-  return typeof value === "object" && value !== null && kindOf(value, false) === "object";
+function isRecord(value: unknown, classes?: ClassRegistry): value is Readonly<Record<string, unknown>> {
+  return typeof value === "object" && value !== null && kindOf(value, false) === "object" && !classes?.find(value);
 }

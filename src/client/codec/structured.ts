@@ -2,10 +2,14 @@
  * A value that JSON represents exactly is stored as JSON, so the `json()` codec and other programs can read it. Any
  * other value is stored as `devalue:` and devalue's text. That is not JSON, so a JSON reader fails instead of misreading it.
  */
+
 import { DevalueError, defaultStringifyOperations as defaults, parse, type StringifyOptions, stringify } from "devalue";
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
+import { type ClassReading, type ClassRegistry } from "../../shared/arguments/classes.ts";
 import { describe, isPlainObject, tagOf } from "../../shared/arguments/describe.ts";
+import { isZeroInterval } from "../../shared/arguments/survey.ts";
+import { hasCode } from "../context/operation-context.ts";
 import {
   type Codec,
   checkSchema,
@@ -15,8 +19,12 @@ import {
   STRUCTURED_PREFIX,
   text,
   validate,
+  WITH_CLASSES,
   withParts,
 } from "../kv/codec.ts";
+import { MAX_RESULT_BYTES } from "./partial-result.ts";
+import { serialize } from "./serialize.ts";
+import { applyNote } from "./type-note.ts";
 
 /**
  * Returns a codec for JSON values and for `Date`, `bigint`, `Buffer`, typed arrays, `ArrayBuffer`, `Map`, `Set`,
@@ -43,7 +51,25 @@ export function structured<Out, In = Out>(schema?: Schema<In, Out>): Codec<In, O
   };
   if (schema !== undefined) return withParts(codec, { format: structured(), schema });
   // Not enumerable: a spread copy may replace `encode`, for example to encrypt.
-  return Object.defineProperty(codec, EXTENDS_JSON, { value: true });
+  return Object.defineProperties(codec, { [EXTENDS_JSON]: { value: true }, [WITH_CLASSES]: { value: withClasses } });
+}
+
+function withClasses(reading: ClassReading): Codec<unknown> {
+  return { encode: (value) => encode(value, reading.classes), decode: (bytes) => decode(text.decode(bytes), reading) };
+}
+
+/** A registered instance is stored as in the default form, so that `fromJSON` gets the same with either. */
+function instanceReducer(classes: ClassRegistry): (value: unknown) => unknown {
+  return (value) => {
+    if (typeof value !== "object" || value === null || classes.find(value) === undefined) return false;
+    const stored = serialize(value, { maxBytes: MAX_RESULT_BYTES, classes });
+    if ("problem" in stored) throw new TypeError(`${describe(value)} ${stored.problem}`);
+    return [stored.json, stored.types.join()];
+  };
+}
+
+function instanceReviver(reading: ClassReading): (stored: readonly [json: string, types: string]) => unknown {
+  return ([json, types]) => applyNote(JSON.parse(json), types.split(",").map(Number), reading);
 }
 
 const NodeBuffer = (globalThis as { readonly Buffer?: typeof Buffer }).Buffer;
@@ -75,7 +101,8 @@ const OPTIONS: StringifyOptions = {
     shapeOf(value: object) {
       const keys = Object.keys(value);
       if (Object.getPrototypeOf(value) === null) return { kind: "null-proto", keys };
-      const hasOnlyFields = isPlainObject(value) || (tagOf(value) === "Object" && keys.length > 0);
+      const hasOnlyFields =
+        isPlainObject(value) || (tagOf(value) === "Object" && (keys.length > 0 || isZeroInterval(value)));
       return hasOnlyFields ? { kind: "plain", keys } : { kind: "not-plain" };
     },
   },
@@ -86,10 +113,11 @@ function isBuiltIn(value: object): boolean {
   return /^(Date|URL|BigInt|Temporal\..*)$/.test(tagOf(value));
 }
 
-function encode(value: unknown): string {
+function encode(value: unknown, classes?: ClassRegistry): string {
   try {
-    if (isExactJson(value, new Set())) return JSON.stringify(value);
-    return STRUCTURED_PREFIX + stringify(value, REDUCERS, OPTIONS);
+    if (isExactJson(value, new Set(), classes)) return JSON.stringify(value);
+    const reducers = classes === undefined ? REDUCERS : { instance: instanceReducer(classes), ...REDUCERS };
+    return STRUCTURED_PREFIX + stringify(value, reducers, OPTIONS);
   } catch (error) {
     // Getters and `toJSON` can throw, and deep nesting overflows the stack.
     let why = isError(error) ? error.message : describe(error);
@@ -101,11 +129,13 @@ function encode(value: unknown): string {
   }
 }
 
-function decode(stored: string): unknown {
+function decode(stored: string, reading?: ClassReading): unknown {
   if (!stored.startsWith(STRUCTURED_PREFIX)) return parseJson(stored);
   try {
-    return parse(stored.slice(STRUCTURED_PREFIX.length), REVIVERS);
+    const revivers = reading === undefined ? REVIVERS : { instance: instanceReviver(reading), ...REVIVERS };
+    return parse(stored.slice(STRUCTURED_PREFIX.length), revivers);
   } catch (cause) {
+    if (hasCode(cause, "CLASS_NOT_REGISTERED", "INVALID_VALUE")) throw cause;
     const why = isError(cause) ? cause.message : describe(cause);
     const message = `the value was not written by the structured codec (${why}): read it with the codec that wrote it`;
     throw new QuorateError("INVALID_VALUE", GrpcStatus.invalidArgument, message, { cause });
@@ -113,11 +143,13 @@ function decode(stored: string): unknown {
 }
 
 /** Whether a JSON round trip returns an equal value. */
-function isExactJson(value: unknown, seen: Set<object>): boolean {
+function isExactJson(value: unknown, seen: Set<object>, classes?: ClassRegistry): boolean {
   if (typeof value === "string" || typeof value === "boolean" || value === null) return true;
   if (typeof value !== "object") return Number.isFinite(value) && !Object.is(value, -0);
   if (seen.has(value) || !(Array.isArray(value) || isPlainObject(value))) return false;
+  if (classes?.find(value) !== undefined) return false;
   seen.add(value);
-  for (const inner of Array.isArray(value) ? value : Object.values(value)) if (!isExactJson(inner, seen)) return false;
+  for (const inner of Array.isArray(value) ? value : Object.values(value))
+    if (!isExactJson(inner, seen, classes)) return false;
   return true;
 }

@@ -4,10 +4,21 @@
  * A note is a list of pairs: how many values to pass over, in the order of the JSON text, and the type of the next one.
  * In text, it follows the JSON as whitespace. Every JSON parser ignores it there, `JSON.stringify` never writes it, and
  * a process that rewrites the JSON without knowing of notes cannot leave an outdated one.
+ *
+ * Registered classes and lost getters need names, which are in an appendix:
+ *
+ *     0, classes          only if it names a class, so that a reader that knows no appendix fails
+ *     passed, type …
+ *     passed, appendix    passes over all remaining values, so that such a reader never gets here
+ *     length, code units  of a JSON list of labels: the name of a class, or a list of lost properties
+ *     distance, label …   from the last labelled value; 0 adds a label that applies before that value's earlier ones
  */
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
+import type { ClassReading } from "../../shared/arguments/classes.ts";
+import { describe } from "../../shared/arguments/describe.ts";
+import { withLostParts } from "../../shared/arguments/lost-parts.ts";
 import { byteString, bytesOf } from "../../shared/wire/byte-string.ts";
 
 /** A type is stored as its index, so this list may only grow at its end. */
@@ -36,10 +47,22 @@ const TYPES = [
   "Float64Array",
   "BigInt64Array",
   "BigUint64Array",
+  "classes",
+  "appendix",
 ] as const;
 
 export type TypeName = (typeof TYPES)[number];
 export type TypeNote = readonly number[];
+
+/** What the reader of a value brings to it. */
+export interface Reading extends ClassReading {
+  readonly onLostRead?: OnLostRead | undefined;
+}
+
+/** Ends a handler's run before the read of a lost property throws, so that no `catch` block can start a step. */
+export type OnLostRead = (error: QuorateError) => void;
+
+type Label = string | readonly string[];
 
 export const NO_TYPES: TypeNote = [];
 const END_OF_NUMBER = "\r";
@@ -77,32 +100,129 @@ export function splitNote(text: string): readonly [json: string, types: TypeNote
   return [json, types];
 }
 
+/** Builds a note while a value is walked in the order of its JSON text. */
+export class NoteWriter {
+  readonly #types: number[] = [];
+  readonly #labelled: number[] = [];
+  /** The index of each label, by its JSON. */
+  #labels: Map<string, number> | undefined;
+  #hasClasses = false;
+  /** The numbers of values since the last one with a type, and since the last one with a label. */
+  #passed = 0;
+  #distance = 0;
+
+  /** Counts a value that JSON represents. */
+  pass(): void {
+    this.#passed += 1;
+    this.#distance += 1;
+  }
+
+  /** Counts a value of another type, and returns its JSON. */
+  typed<Json>(type: TypeName, json: Json): Json {
+    this.#types.push(this.#passed, codeOf(type));
+    this.#passed = 0;
+    this.#distance += 1;
+    return json;
+  }
+
+  /** Says that the next value is the JSON of a registered class. */
+  instance(name: string): void {
+    this.#hasClasses = true;
+    this.#label(name);
+  }
+
+  /** Says that the next value lacks these properties. */
+  lost(names: readonly string[]): void {
+    if (names.length > 0) this.#label(names);
+  }
+
+  finish(): TypeNote {
+    if (this.#labels === undefined) return this.#types;
+    const text = `[${[...this.#labels.keys()].join()}]`;
+    const units = Array.from({ length: text.length }, (_, at) => text.charCodeAt(at));
+    const head = this.#hasClasses ? [0, codeOf("classes")] : [];
+    return head.concat(this.#types, this.#passed, codeOf("appendix"), units.length, units, this.#labelled);
+  }
+
+  #label(label: Label): void {
+    const [labels, text] = [(this.#labels ??= new Map<string, number>()), JSON.stringify(label)];
+    const index = labels.get(text) ?? labels.size;
+    labels.set(text, index);
+    this.#labelled.push(this.#distance, index);
+    this.#distance = 0;
+  }
+}
+
+/** Separates a note's pairs of types from its appendix. */
+function partsOf(note: TypeNote): { types: TypeNote; labels: readonly Label[]; labelled: TypeNote } {
+  const [start, appendix] = [note[1] === codeOf("classes") ? 2 : 0, codeOf("appendix")];
+  let end = start;
+  while (end < note.length && note[end + 1] !== appendix) end += 2;
+  if (end >= note.length) return { types: note, labels: [], labelled: NO_TYPES };
+  const textEnd = end + 3 + (note[end + 2] ?? 0);
+  const text = note.slice(end + 3, textEnd).reduce((all, unit) => all + String.fromCharCode(unit), "");
+  return { types: note.slice(start, end), labels: JSON.parse(text), labelled: note.slice(textEnd) };
+}
+
+/** Returns the names of the registered classes in a value. */
+export function classesIn(note: TypeNote): readonly string[] {
+  return partsOf(note).labels.filter((label) => typeof label === "string");
+}
+
 /**
  * Gives parsed JSON its types. It modifies `json`.
- * @throws QuorateError `INVALID_VALUE` if the note does not fit; `INVALID_ARGUMENT` for an integer that would be rounded
+ * @throws QuorateError `CLASS_NOT_REGISTERED`; `INVALID_VALUE` if the note does not fit; `INVALID_ARGUMENT` for an integer
+ * that would be rounded
  */
-export function applyNote(json: unknown, types: TypeNote): unknown {
-  let [at, toPass] = [0, types[0] ?? 0];
-  const visit = (value: unknown): unknown => {
-    const isNoted = toPass-- === 0;
-    const type = isNoted ? TYPES[types[at + 1] ?? -1] : undefined;
-    if (isNoted) toPass = types[(at += 2)] ?? -1;
-    if (typeof value === "object" && value !== null) {
-      const parts = value as Record<string, unknown>;
-      for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
-        if (at >= types.length) break;
-        parts[key] = visit(parts[key]);
-      }
-    }
-    return isNoted ? revive(type, value) : value;
-  };
+export function applyNote(json: unknown, note: TypeNote, reading: Reading): unknown {
+  if (note.length === 0) return json;
   try {
-    return types.length === 0 ? json : visit(json);
+    const { types, labels, labelled } = partsOf(note);
+    let [at, toPass] = [0, types[0] ?? -1];
+    let [labelAt, toLabel] = [0, labelled[0] ?? -1];
+    const visit = (value: unknown): unknown => {
+      const isNoted = toPass-- === 0;
+      const type = isNoted ? TYPES[types[at + 1] ?? -1] : undefined;
+      if (isNoted) toPass = types[(at += 2)] ?? -1;
+      const firstLabel = labelAt;
+      while (toLabel === 0) toLabel = labelled[(labelAt += 2)] ?? -1;
+      const endOfLabels = labelAt;
+      toLabel -= 1;
+      if (typeof value === "object" && value !== null) {
+        const parts = value as Record<string, unknown>;
+        for (const key of Array.isArray(value) ? value.keys() : Object.keys(value)) {
+          if (at >= types.length && labelAt >= labelled.length) break;
+          parts[key] = visit(parts[key]);
+        }
+      }
+      if (isNoted) value = revive(type, value);
+      for (let each = endOfLabels - 1; each > firstLabel; each -= 2)
+        value = withLabel(value, labels[labelled[each] as number] as Label, reading);
+      return value;
+    };
+    return visit(json);
   } catch (cause) {
     if (cause instanceof QuorateError) throw cause;
     const message = "a stored value has a type that this release or runtime lacks, or is damaged: upgrade this client";
     throw new QuorateError("INVALID_VALUE", GrpcStatus.invalidArgument, message, { cause });
   }
+}
+
+function withLabel(value: unknown, label: Label, reading: Reading): unknown {
+  if (typeof label === "string") return reading.classes.revive(label, value, reading.description, reading.isLenient);
+  return typeof value === "object" && value !== null ? withLostParts(value, label, failOnRead(reading)) : value;
+}
+
+/** Returns what a read of a lost property calls. */
+export function failOnRead({ description, onLostRead }: Omit<Reading, "classes">): (name: string) => never {
+  return (name) => {
+    const message =
+      `the property ${describe(name)} in ${description} was not stored, because it is a getter, or a part that an ` +
+      "error does not keep; register its class with the client option classes, or return plain data";
+    const error = new QuorateError("RESULT_NOT_STORED", GrpcStatus.dataLoss, message);
+    onLostRead?.(error);
+    throw error;
+  };
 }
 
 function revive(type: TypeName | undefined, json: unknown): unknown {
@@ -127,6 +247,8 @@ function revive(type: TypeName | undefined, json: unknown): unknown {
       throw invalidArgument(
         "the input from SQL has an integer that JavaScript would round: pass it as a string, for example with id::text",
       );
+    case "classes":
+    case "appendix":
     case undefined:
       throw new TypeError("unknown type");
     default:

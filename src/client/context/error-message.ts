@@ -1,4 +1,4 @@
-import { isError } from "../../errors.ts";
+import { innerErrorsOf, isError } from "../../errors.ts";
 
 /**
  * The maximum length of an error description, in characters. It is short enough for the description to be stored in the
@@ -16,7 +16,7 @@ export function messageOf(thrown: unknown): string {
   if (!isError(thrown)) return reasonOf(thrown);
   try {
     // For a host with several addresses, Node throws an AggregateError with an empty message.
-    const { errors = [] } = thrown as Partial<AggregateError>;
+    const errors = (innerErrorsOf(thrown) ?? []) as unknown[];
     const message: unknown = thrown.message === "" ? errors.map(messageOf).join("; ") : thrown.message;
     return typeof message !== "string" || message === "" ? reasonOf(thrown) : truncate(message);
   } catch {

@@ -3,6 +3,8 @@
  * application, such as that of a detached async function, which the library cannot mark as handled.
  */
 
+import { innerErrorsOf } from "../../errors.ts";
+
 /** Copies of the library share one set and one filter. On Bun, each would take the other's listener for a handler. */
 const EXPECTED = Symbol.for("quorate.expectedRejections");
 const REPORTS = Symbol.for("quorate.rejectionReports");
@@ -99,7 +101,8 @@ function isExpected(reason: unknown): boolean {
 /** Returns the errors of an `AggregateError` or a `SuppressedError`. */
 function partsOf(compound: Partial<Record<"errors" | "error" | "suppressed", unknown>>): readonly unknown[] {
   if ("suppressed" in compound) return [compound.error, compound.suppressed];
-  return Array.isArray(compound.errors) ? compound.errors : [];
+  const errors = innerErrorsOf(compound);
+  return Array.isArray(errors) ? errors : [];
 }
 
 /**

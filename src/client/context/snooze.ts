@@ -1,5 +1,5 @@
 /** Lets a handler postpone its task or message without using an attempt. */
-import { isError, matchAcrossCopies } from "../../errors.ts";
+import { innerErrorsOf, isError, matchAcrossCopies } from "../../errors.ts";
 import { delay } from "../../shared/arguments/times.ts";
 
 /** A global symbol, because `quorate worker` and its handlers can load different copies of the package. */
@@ -57,7 +57,8 @@ export function markedIn(thrown: unknown, depth = 0): SnoozeError | undefined {
   if (thrown === undefined || depth === MAX_CAUSES) return undefined;
   try {
     if (Object.hasOwn(Object(thrown), UNAVAILABLE)) return thrown as SnoozeError;
-    const { name, cause, errors } = Object(thrown) as Partial<AggregateError>;
+    const { name, cause } = Object(thrown) as Partial<Error>;
+    const errors = innerErrorsOf(thrown) as unknown[] | undefined;
     const isAllMarked = name === "AggregateError" && errors?.every((each) => markedIn(each, depth + 1) !== undefined);
     return markedIn(isAllMarked === true ? (errors?.[0] ?? cause) : cause, depth + 1);
   } catch {

@@ -10,6 +10,7 @@
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
+import type { ClassReading } from "../../shared/arguments/classes.ts";
 import { parseStored, stringifyExact } from "../../shared/arguments/json.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteString, byteStringOfText, bytesOf, isShortAscii, textOf } from "../../shared/wire/byte-string.ts";
@@ -81,6 +82,14 @@ export const STRUCTURED_PREFIX = "devalue:";
  * `quorate worker` and its handlers can load different copies of the package.
  */
 export const EXTENDS_JSON: unique symbol = Symbol.for("quorate.extendsJson");
+
+/** The method of `structured()` that returns the same codec with a client's classes. A global symbol, like `EXTENDS_JSON`. */
+export const WITH_CLASSES: unique symbol = Symbol.for("quorate.withClasses");
+
+/** Returns the codec for the values of a task. Any other codec than `structured()` handles instances itself. */
+export function withClasses(codec: Codec<unknown>, reading: ClassReading): Codec<unknown> {
+  return (codec as { [WITH_CLASSES]?(reading: ClassReading): Codec<unknown> })[WITH_CLASSES]?.(reading) ?? codec;
+}
 
 /** Marks `json()` without a schema. A global symbol, like `EXTENDS_JSON`. */
 export const PLAIN_JSON: unique symbol = Symbol.for("quorate.plainJson");

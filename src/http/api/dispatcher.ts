@@ -104,7 +104,7 @@ export class Dispatcher {
     if (type === undefined)
       throw new ApiError(404, "NOT_FOUND", `the task type ${describe(target.type)} is not served here: check its name`);
     checkParameters(parameters, path);
-    const [handle, query] = [type.handle(target.id), parseQuery(route, url.slice(path.length))];
+    const [handle, query] = [type.handle(target.id).lenient(), parseQuery(route, url.slice(path.length))];
     const body = route.body && (await readBody(incoming, settings.maxBodyBytes, signal));
     if (route.body !== undefined) checkShape(route.body, body, "body");
     const allowSubmit = async (requested: TaskApiSubmitOptions): Promise<TaskApiSubmitOptions> => {

@@ -1,7 +1,9 @@
 /** Writes a decoded value as JSON, in the forms that the CLI shows, but either whole or not at all. */
+
 import { isError } from "../../errors.ts";
+import { shownForm } from "../../shared/arguments/classes.ts";
 import { isPlainObject, tagOf } from "../../shared/arguments/describe.ts";
-import { fieldsOfError } from "../../shared/arguments/survey.ts";
+import { fieldsOfError } from "../../shared/arguments/error-fields.ts";
 import { ApiError } from "./errors.ts";
 
 /** Repeated references and sparse arrays can make the JSON far larger than the stored value. */
@@ -12,7 +14,8 @@ const LENGTH_PER_VALUE = 4;
 export function wholeJson(root: unknown): string {
   let length = 0;
   function replace(this: Readonly<Record<string, unknown>>, key: string, afterToJson: unknown): unknown {
-    const value = convert(this[key], afterToJson);
+    const original = shownForm(this[key]);
+    const value = convert(original, Object.is(original, this[key]) ? afterToJson : resolved(original));
     if (!Array.isArray(this)) length += key.length + LENGTH_PER_VALUE;
     if (typeof value === "string") length += value.length;
     if (Array.isArray(value)) length += value.length * LENGTH_PER_VALUE;
@@ -24,6 +27,12 @@ export function wholeJson(root: unknown): string {
   } catch (error) {
     throw error instanceof ApiError ? error : notJson("is circular or too deeply nested");
   }
+}
+
+/** The JSON of a registered class may be a date, for example. */
+function resolved(value: unknown): unknown {
+  const { toJSON } = Object(value) as { readonly toJSON?: unknown };
+  return typeof toJSON === "function" ? toJSON.call(value, "") : value;
 }
 
 function convert(original: unknown, value: unknown): unknown {

@@ -2,12 +2,14 @@
  * A task handler that lets a service in any language do the work.
  * `endpoint.ts` decides which failures cost an attempt, and `long-job.ts` waits for callbacks.
  */
+
 import { SINGLE_ENDPOINT } from "../../client/context/unavailable.ts";
 import { Signatures } from "../../client/transactions/http/signature.ts";
 import { encodeBody } from "../../client/transactions/http/wire.ts";
 import { TASK_INFO, type TaskInfo } from "../../client/work/tasks/format/task/task-info.ts";
 import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
+import { shownForm } from "../../shared/arguments/classes.ts";
 import { describeLoss } from "../../shared/arguments/json.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import { Endpoint } from "./endpoint.ts";
@@ -52,7 +54,7 @@ export function httpHandler<In = unknown, Out = unknown>(
       );
     }
     // A long job sends it later.
-    const input: unknown = JSON.parse(JSON.stringify(given ?? null));
+    const input: unknown = JSON.parse(JSON.stringify(given ?? null, asStored));
     // A wrapper may pass on a third argument of its own.
     const step = typeof third?.key === "string" ? third : undefined;
     if (third !== undefined && step === undefined) {
@@ -101,4 +103,10 @@ function resultOf(outcome: ResponseOutcome, endpoint: string): unknown {
     failure("the endpoint responded with 202, but cannot call back: set the option callback", false),
     endpoint,
   );
+}
+
+/** An endpoint gets the JSON that is stored of a registered instance, which may not be its own `toJSON()`. */
+function asStored(this: Readonly<Record<string, unknown>>, key: string, afterToJson: unknown): unknown {
+  const shown = shownForm(this[key]);
+  return Object.is(shown, this[key]) ? afterToJson : shown;
 }

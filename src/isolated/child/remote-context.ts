@@ -3,6 +3,7 @@
 import { logTextOf } from "../../client/work/tasks/worker/attempt/log-text.ts";
 import { RUN_ID } from "../../client/work/tasks/worker/attempt/run-id.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
+import type { ClassRegistry } from "../../shared/arguments/classes.ts";
 import { asContext } from "../../shared/arguments/context.ts";
 import { type Kind, MEMBERS } from "../contexts.ts";
 import { unpack } from "../packed-errors.ts";
@@ -17,15 +18,17 @@ export class RemoteContext {
   readonly context: Record<string, unknown>;
   readonly requests: Requests = new Requests();
   readonly #controller = new AbortController();
+  readonly #classes: ClassRegistry;
   #state: Outcome;
   #hasReadSignal = false;
   #hasEnded = false;
 
-  constructor(kind: Kind, { fields, state, runId, info }: Run) {
-    this.#state = "value" in state ? { value: valueIn(state) } : state;
+  constructor(kind: Kind, { fields, state, runId, info }: Run, classes: ClassRegistry) {
+    this.#classes = classes;
+    this.#state = state;
     const { requests, notices } = MEMBERS[kind];
     const context: Record<string, unknown> = Object.create((prototypes[kind] ??= refusedMethods(kind)));
-    Object.assign(context, fields, { [RUN_ID]: runId });
+    Object.assign(context, restore(fields, classes), { [RUN_ID]: runId });
     const getter = (name: string, get: () => unknown): void => {
       const set = function (this: object, value: unknown): void {
         Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });
@@ -47,7 +50,11 @@ export class RemoteContext {
     });
     if (kind === "message") getter("held", () => !this.#hasEnded && !this.#controller.signal.aborted);
     if (kind === "task") {
-      getter("state", () => valueIn(this.#state));
+      getter("state", () => {
+        // A replica is restored only once.
+        this.#state = { value: valueIn(this.#state, classes) };
+        return this.#state.value;
+      });
       getter("info", () => () => {
         if (info !== undefined) return { ...info, labels: { ...info.labels } };
         throw refusal("task.info() is not available: pass the task's context, or mockTask(), to the isolated handler");
@@ -70,7 +77,10 @@ export class RemoteContext {
   #notify(method: string, values: readonly unknown[]): void {
     if (this.#hasEnded) return;
     const args = method === "log" ? values.map(logTextOf) : method === "effect" ? values : [];
-    this.requests.notify(method, args.map(replicate));
+    this.requests.notify(
+      method,
+      args.map((each) => replicate(each, this.#classes)),
+    );
   }
 
   #method(name: string): (...args: unknown[]) => Promise<unknown> {
@@ -87,7 +97,13 @@ export class RemoteContext {
       const message = `isolated: ${method}() was called after its handler had ended: await the work that calls it`;
       throw new QuorateError("FENCED", GrpcStatus.failedPrecondition, message);
     }
-    const value = valueIn(await this.requests.request(method, args.map(replicate)));
+    const value = valueIn(
+      await this.requests.request(
+        method,
+        args.map((each) => replicate(each, this.#classes)),
+      ),
+      this.#classes,
+    );
     if (method === "checkpoint") this.#state = { value: args[0] };
     return value;
   }
@@ -102,7 +118,7 @@ function refusedMethods(kind: Kind): object {
   return Object.fromEntries(refused.map((name) => [name, () => refuse(name)]));
 }
 
-function valueIn(outcome: Outcome): unknown {
-  if ("thrown" in outcome) throw unpack(outcome.thrown);
-  return restore(outcome);
+function valueIn(outcome: Outcome, classes: ClassRegistry): unknown {
+  if ("thrown" in outcome) throw unpack(outcome.thrown, classes);
+  return restore(outcome, classes);
 }

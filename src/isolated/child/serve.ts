@@ -1,4 +1,5 @@
 /** A child's main thread: loads the module, and runs the calls that the worker sends. */
+
 import { once } from "node:events";
 import { writeSync } from "node:fs";
 import { setImmediate } from "node:timers";
@@ -7,12 +8,13 @@ import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { Worker } from "node:worker_threads";
 import { snoozeDelayOf } from "../../client/context/snooze.ts";
 import { isError } from "../../errors.ts";
+import { type Classes, ClassRegistry, classesOption } from "../../shared/arguments/classes.ts";
 import { exitWithTree, killDescendants, killOwnTree } from "../../shared/node/process-tree.ts";
 import { runtime } from "../../shared/node/runtime.ts";
 import { captureModuleReports } from "../../shared/node/watch-mode.ts";
 import { pack, unpack } from "../packed-errors.ts";
 import { MIB, type Outcome, PIPES, type Run, type Setup, STARTED, type ToChild } from "../protocol.ts";
-import { notReplicated, replicate } from "../replicas.ts";
+import { notReplicated, type Replica, replicate, restore } from "../replicas.ts";
 import { continueTrace, flushTelemetry } from "../telemetry.ts";
 import { refusal } from "../values.ts";
 import { listen, send } from "./channel.ts";
@@ -25,6 +27,9 @@ type Handler = (...args: unknown[]) => unknown;
 const NEAR_LIMIT = 0.75;
 /** Reading the memory use costs more than a trivial call, so calls must have run this long since the last reading. */
 const CHECK_AFTER_MS = 1;
+
+/** The module's export `classes`. */
+const classes = new ClassRegistry();
 
 export async function serve(setup: Setup): Promise<void> {
   prepareProcess(setup);
@@ -51,7 +56,7 @@ export async function serve(setup: Setup): Promise<void> {
     else if (message.type === "abort") current?.abort(unpack(message.reason));
     else if (message.type === "response") current?.requests.onResponse(message.id, message.outcome);
     else {
-      current = new RemoteContext(setup.kind, message);
+      current = new RemoteContext(setup.kind, message, classes);
       // The worker repeats a call that has not reported its start, so the report must be written first.
       writeSync(PIPES.status, STARTED);
       void run(message, current);
@@ -69,7 +74,7 @@ export async function serve(setup: Setup): Promise<void> {
     watchdog.unref();
     const rssMb = Math.ceil(process.memoryUsage.rss() / MIB);
     if (rssMb > setup.maxRssMb) throw refusal(`loading uses ${rssMb} MiB, and maxRssMb is ${setup.maxRssMb}: raise it`);
-    send({ type: "loaded" });
+    send({ type: "loaded", classes: classes.names });
   } catch (error) {
     send({ type: "notLoaded", error: pack(error) });
   }
@@ -94,7 +99,12 @@ function prepareProcess({ execArgv, isWatched }: Setup): void {
 }
 
 async function load(url: string): Promise<Handler> {
-  const { default: exported } = await import(url);
+  const { default: exported, ...named } = await import(url);
+  try {
+    classes.add(classesOption<Classes>(named.classes ?? exported?.classes ?? {}, "isolated", "classes"));
+  } catch {
+    // The export may mean something else. The worker reports any class that it needs.
+  }
   // The default export of a module that was compiled to CommonJS is a property of `module.exports`.
   const handler: unknown = typeof exported === "function" ? exported : exported?.default;
   const kind: unknown = Reflect.get(Object(handler) as object, Symbol.toStringTag);
@@ -106,13 +116,13 @@ async function load(url: string): Promise<Handler> {
   );
 }
 
-async function outcomeOf(handler: Handler, { kind }: Setup, input: unknown, context: object): Promise<Outcome> {
+async function outcomeOf(handler: Handler, { kind }: Setup, input: Replica, context: object): Promise<Outcome> {
   try {
-    const result = await (kind === "message" ? handler(context) : handler(input, context));
+    const result = await (kind === "message" ? handler(context) : handler(restore(input, classes), context));
     if (snoozeDelayOf(result) !== undefined) throw result;
-    return replicate(kind === "message" ? undefined : result);
+    return replicate(kind === "message" ? undefined : result, classes);
   } catch (error) {
-    return { thrown: pack(error) };
+    return { thrown: pack(error, classes) };
   }
 }
 

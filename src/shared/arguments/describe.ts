@@ -31,6 +31,11 @@ export function tagOf(value: unknown): string {
   return Object.prototype.toString.call(value).slice("[object ".length, -1);
 }
 
+/** Returns the prototype of the class from which all others of a value derive, such as that of `Date` in its realm. */
+export function builtInPrototypeOf<T extends object>(value: T): T {
+  return isPlainObject(value) ? value : builtInPrototypeOf(Object.getPrototypeOf(value) as T);
+}
+
 function escaped(character: string): string {
   return `\\u${character.charCodeAt(0).toString(16).padStart(4, "0")}`;
 }

@@ -9,7 +9,7 @@ import { isError } from "../../errors.ts";
 import { invalidArgument, type Rule } from "./check.ts";
 import { describe, isPlainObject, tagOf } from "./describe.ts";
 import { isExact } from "./exact-json.ts";
-import { accessor, hasMembers, survey } from "./survey.ts";
+import { accessor, hidesState, survey } from "./survey.ts";
 import { warnConverted, warnOnce } from "./warning.ts";
 
 interface Loss {
@@ -187,7 +187,7 @@ function remedyFor(value: unknown): string | null {
   const tag = tagOf(value);
   if (tag === "Promise") return "await the promise first";
   if (tag === "Number" || tag === "String" || tag === "Boolean") return remedyFor(value.valueOf());
-  const hasHiddenContent = DATA_TYPES.has(tag) || (Object.keys(value).length === 0 && hasMembers(value));
+  const hasHiddenContent = DATA_TYPES.has(tag) || hidesState(value);
   return hasHiddenContent ? "convert it to an array, a plain object or a string" : null;
 }
 

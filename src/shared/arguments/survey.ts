@@ -4,18 +4,23 @@
  */
 
 import { isError, QuorateError } from "../../errors.ts";
-import { describe, isPlainObject, tagOf } from "./describe.ts";
+import { type ClassRegistry, jsonOfInstance, type RegisteredClass } from "./classes.ts";
+import { builtInPrototypeOf, describe, isPlainObject, tagOf } from "./describe.ts";
+import { fieldsOfError } from "./error-fields.ts";
+import { gettersOf, NOT_STORED } from "./lost-parts.ts";
 
 /** `JSON.stringify` recurses, and overflows the default stack at a few thousand levels. */
 export const MAX_DEPTH = 2_000;
 /** Ends the description of every value that is refused for its contents, not for its size. */
 export const CANNOT_BE_KEPT = "which cannot be kept";
-/** Marks a step's placeholder. It is a global symbol, because a handler can load another copy of the package. */
-export const NOT_STORED: unique symbol = Symbol.for("quorate.notStored");
 
 /** Parts of at least this size are measured once, however often they are referred to. */
 const MIN_REMEMBERED_BYTES = 1_024;
 const MAX_PATH_LENGTH = 200;
+/** The longest number as JSON. Finding its length costs as much as writing it, so a first walk counts one digit. */
+const MAX_NUMBER_BYTES = 25;
+/** How many times its limit the numbers of plain JSON may take before they are measured. Writing it needs no other copy. */
+const MAX_UNMEASURED_LIMITS = 4;
 
 export interface SurveyOptions {
   readonly maxBytes: number;
@@ -23,12 +28,13 @@ export interface SurveyOptions {
   readonly isPlain?: boolean | undefined;
   /** Whether the caller can still correct the value. An invalid date and a function in an array are then refused. */
   readonly isArgument?: boolean | undefined;
+  readonly classes?: ClassRegistry | undefined;
 }
 
 export interface Survey {
   /** Whether `JSON.stringify` writes the value as it is. */
   readonly isJson: boolean;
-  /** The errors with a field that cannot be kept. Only their name, message and code are stored. */
+  /** The errors with a field that cannot be kept. Of their other fields, only the code and inner errors are stored. */
   readonly bareErrors: ReadonlySet<object> | undefined;
 }
 
@@ -44,6 +50,12 @@ export type Kind = "array" | "object" | "toJSON" | "boxed" | "Date" | "Map" | "S
 const OPAQUE =
   /^(Promise|RegExp|Weak(Map|Set|Ref)|Response|Request|Headers|Blob|File|FormData|.*Stream|.*Generator|.* Iterator)$/;
 
+interface DateLike {
+  readonly getTime: () => number;
+  readonly toISOString: () => string;
+  readonly toJSON: () => unknown;
+}
+
 type Fields = Readonly<Record<string | symbol, unknown>>;
 
 /** @param isResolved set for the result of `toJSON`, whose own `toJSON` is not called */
@@ -52,7 +64,7 @@ export function kindOf(value: object, isResolved: boolean): Kind {
   const hasToJson = !isResolved && typeof (value as Fields)["toJSON"] === "function";
   if (isArray || isPlainObject(value)) return hasToJson ? "toJSON" : isArray ? "array" : "object";
   const tag = tagOf(value);
-  if (tag === "Date") return "Date";
+  if (tag === "Date") return hasToJson && hasOtherJson(value as DateLike) ? "toJSON" : "Date";
   if (ArrayBuffer.isView(value) || tag === "ArrayBuffer") return "bytes";
   if (isError(value)) return "Error";
   if (hasToJson) return "toJSON";
@@ -60,28 +72,40 @@ export function kindOf(value: object, isResolved: boolean): Kind {
   if (tag === "Number" || tag === "String" || tag === "Boolean" || tag === "BigInt") return "boxed";
   // The fields of a Node stream, such as a socket or an HTTP message, are its internal state.
   const isStream = typeof (value as Fields)["pipe"] === "function" && typeof (value as Fields)["on"] === "function";
-  const hidesState = Object.keys(value).length === 0 && hasMembers(value);
-  return isStream || hidesState || OPAQUE.test(tag) ? "opaque" : "object";
+  return isStream || hidesState(value) || OPAQUE.test(tag) ? "opaque" : "object";
+}
+
+/** A subclass with its own JSON, such as a calendar day or a time in a zone, is more than an instant. */
+function hasOtherJson(date: DateLike): boolean {
+  if (date.constructor.name === "Date") return false;
+  const base = builtInPrototypeOf(date);
+  return date.toJSON() !== (Number.isNaN(base.getTime.call(date)) ? null : base.toISOString.call(date));
+}
+
+/** Whether an instance has no fields, and keeps its state elsewhere. */
+export function hidesState(value: object): boolean {
+  return Object.keys(value).length === 0 && hasMembers(value) && !isZeroInterval(value);
+}
+
+/** `pg` gives an interval a field for each unit that is not zero. */
+export function isZeroInterval(value: object): boolean {
+  const { toPostgres, toISOString } = value as Fields;
+  return typeof toPostgres === "function" && typeof toISOString === "function" && toPostgres.call(value) === "0";
 }
 
 /** Whether an instance or its classes have a property, getter or method that could expose private state. */
-export function hasMembers(value: object): boolean {
+function hasMembers(value: object): boolean {
   const prototype = Object.getPrototypeOf(value) as object | null;
   return prototype !== null && (Reflect.ownKeys(value).some((key) => key !== "constructor") || hasMembers(prototype));
-}
-
-/** Returns the fields that are stored of an error. */
-export function fieldsOfError(error: object, isBare: boolean): Record<string, unknown> {
-  const { name, message, code, toJSON } = error as Fields;
-  const basic = { name, message, code: typeof code === "object" ? undefined : code };
-  if (isBare) return basic;
-  const own: unknown = typeof toJSON === "function" ? toJSON.call(error, "") : error;
-  return { ...basic, ...(typeof own === "object" && own) };
 }
 
 /** Whether JSON leaves out a field with this value. */
 export function isOmitted(value: unknown): boolean {
   return value === undefined || typeof value === "function" || typeof value === "symbol";
+}
+
+export function excessOf(bytes: number, maxBytes: number): string {
+  return `has at least ${bytes} bytes as JSON, limit is ${maxBytes}`;
 }
 
 export function accessor(key: string | number): string {
@@ -90,8 +114,12 @@ export function accessor(key: string | number): string {
 
 /** Never throws. The size that it counts is a lower bound, so a value that passes may still be too large. */
 export function survey(value: unknown, options: SurveyOptions): Survey | Refusal {
-  const walk = new Walk(options);
-  const found = walk.visit(value, "");
+  let walk = new Walk(options, false);
+  let found = walk.visit(value, "");
+  if (found === null && walk.mayBeFarLarger) {
+    walk = new Walk(options, true);
+    found = walk.visit(value, "");
+  }
   if (found === null) return walk;
   if (found.excess !== undefined) return { problem: found.excess, isTooLarge: true };
   const path = found.keys.reverse().map(accessor).join("");
@@ -112,11 +140,23 @@ class Walk implements Survey {
   bareErrors: Set<object> | undefined;
   readonly #options: SurveyOptions;
   readonly #ancestors: object[] = [];
-  #sizes: Map<object, number> | undefined;
+  readonly #classes: ClassRegistry | undefined;
+  readonly #measuresNumbers: boolean;
+  #sizes: Map<object, readonly [bytes: number, numbers: number]> | undefined;
   #bytes = 0;
+  /** How many numbers were counted as one digit. */
+  #numbers = 0;
 
-  constructor(options: SurveyOptions) {
+  constructor(options: SurveyOptions, measuresNumbers: boolean) {
     this.#options = options;
+    this.#classes = options.isPlain === true || options.classes?.isEmpty ? undefined : options.classes;
+    this.#measuresNumbers = measuresNumbers;
+  }
+
+  /** Whether serializing the value could take far more memory than its limit. */
+  get mayBeFarLarger(): boolean {
+    const limits = this.isJson ? MAX_UNMEASURED_LIMITS : 1;
+    return this.#bytes + this.#numbers * MAX_NUMBER_BYTES > limits * this.#options.maxBytes;
   }
 
   visit(value: unknown, key: string | number, isResolved = false): Finding | null {
@@ -124,22 +164,30 @@ class Walk implements Survey {
     if (typeof value === "boolean" || value === null) return this.#count(4);
     if (typeof value !== "object") return this.#primitive(value, key);
     const known = this.#sizes?.get(value);
-    if (known !== undefined) return this.#count(known);
+    if (known !== undefined) {
+      this.#numbers += known[1];
+      return this.#count(known[0]);
+    }
     const before = this.#bytes;
+    const numbersBefore = this.#numbers;
     if (!isResolved && this.#ancestors.includes(value)) return { keys: [], part: "a circular reference" };
     if (this.#ancestors.length >= MAX_DEPTH)
       return { keys: [], excess: `is nested more than ${MAX_DEPTH} levels deep` };
     this.#ancestors.push(value);
     try {
-      // An argument reads the placeholder, which fails its task.
-      if (this.#options.isArgument !== true && NOT_STORED in value)
-        return { keys: [], part: "a step's result that was not stored" };
-      const kind = kindOf(value, isResolved);
+      if (NOT_STORED in value) {
+        this.isJson &&= this.#options.isPlain === true;
+        // An argument reads the placeholder, which fails its task.
+        if (this.#options.isArgument !== true && value[NOT_STORED] === undefined)
+          return { keys: [], part: "a step's result that was not stored" };
+      }
+      const kind = this.#kindOf(value, isResolved);
       let found: Finding | null;
       if (kind === "array") found = this.#elements(value as unknown[]);
       else found = kind === "object" ? this.#fields(value as Fields) : this.#converted(value, kind, key);
       const bytes = this.#bytes - before;
-      if (found === null && bytes >= MIN_REMEMBERED_BYTES) (this.#sizes ??= new Map()).set(value, bytes);
+      if (found === null && bytes >= MIN_REMEMBERED_BYTES)
+        (this.#sizes ??= new Map()).set(value, [bytes, this.#numbers - numbersBefore]);
       return found;
     } catch (error) {
       return unreadable(error);
@@ -148,17 +196,45 @@ class Walk implements Survey {
     }
   }
 
+  #kindOf(value: object, isResolved: boolean): Kind | RegisteredClass {
+    const isArray = Array.isArray(value);
+    const isPlain = Object.getPrototypeOf(value) === (isArray ? Array.prototype : Object.prototype);
+    if (isPlain && (isResolved || typeof (value as Fields)["toJSON"] !== "function"))
+      return isArray ? "array" : "object";
+    const kind = (isResolved ? undefined : this.#classes?.find(value)) ?? kindOf(value, isResolved);
+    if (this.isJson && this.#options.isPlain !== true && (kind === "object" || kind === "array"))
+      this.isJson = gettersOf(value).length === 0;
+    return kind;
+  }
+
   #primitive(value: unknown, key: string | number): Finding | null {
-    if (Number.isFinite(value)) return this.#count(1);
+    if (Number.isFinite(value)) return this.#number(value as number);
     this.isJson = false;
-    if (typeof value !== "function" && typeof value !== "symbol") return this.#count(value === undefined ? 0 : 3);
+    if (typeof value === "number" || typeof value === "bigint") return this.#number(value);
+    if (value === undefined) return this.#count(0);
     const isRefused = this.#ancestors.length === 0 || (this.#options.isArgument === true && typeof key === "number");
     return isRefused ? { keys: [], part: describe(value) } : null;
   }
 
-  #converted(value: object, kind: Exclude<Kind, "array" | "object">, key: string | number): Finding | null {
+  #number(value: number | bigint): Finding | null {
+    // Pixels and other small integers cannot make a value far larger.
+    if (typeof value === "number" && (value & 0x1ff) === value) return this.#count(1);
+    if (this.#measuresNumbers) return this.#count(Number.isFinite(Number(value)) ? String(value).length : 3);
+    this.#numbers += 1;
+    return this.#count(1);
+  }
+
+  #converted(
+    value: object,
+    kind: Exclude<Kind, "array" | "object"> | RegisteredClass,
+    key: string | number,
+  ): Finding | null {
     const { isPlain = false, isArgument = false } = this.#options;
     this.isJson = false;
+    if (typeof kind === "object") {
+      const json = jsonOfInstance(kind, value, String(key));
+      return this.visit(json, key, json === value);
+    }
     switch (kind) {
       case "toJSON":
         return this.visit((value as { toJSON(key: string): unknown }).toJSON(String(key)), key, true);
@@ -178,7 +254,7 @@ class Walk implements Survey {
         break;
       case "Map":
       case "Set":
-        if (!isPlain) return this.#elements(Array.from(value as Iterable<unknown>));
+        if (!isPlain) return this.#members(value as Set<unknown>);
         break;
       case "opaque":
     }
@@ -195,6 +271,16 @@ class Walk implements Survey {
       if (found !== null) return within(at, found);
     }
     return null;
+  }
+
+  #members(collection: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>): Finding | null {
+    let at = 0;
+    for (const member of collection) {
+      const found = this.#count(member === undefined ? ",null".length : 1) ?? this.visit(member, at);
+      if (found !== null) return within(at, found);
+      at += 1;
+    }
+    return this.#count(1);
   }
 
   #fields(fields: Fields): Finding | null {
@@ -216,19 +302,19 @@ class Walk implements Survey {
     if (found === null && "toJSON" in error) found = this.#fields({ ...error });
     this.#bytes = before;
     if (found === null) {
-      const whole = this.#fields(fieldsOfError(error, false));
+      const whole = this.#fields(fieldsOfError(error, false, this.#classes));
       if (whole === null || whole.excess !== undefined) return whole;
     }
     this.#bytes = before;
     (this.bareErrors ??= new Set()).add(error);
-    return this.#fields(fieldsOfError(error, true));
+    return this.#fields(fieldsOfError(error, true, this.#classes));
   }
 
   #count(bytes: number): Finding | null {
     const { maxBytes } = this.#options;
     this.#bytes += bytes;
     if (this.#bytes <= maxBytes) return null;
-    return { keys: [], excess: `has at least ${this.#bytes} bytes as JSON, limit is ${maxBytes}` };
+    return { keys: [], excess: excessOf(this.#bytes, maxBytes) };
   }
 }
 

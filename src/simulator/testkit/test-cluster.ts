@@ -20,6 +20,7 @@ import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { type EngineKind, engines } from "../../server/consensus/engines.ts";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { checkOptions, rule, type Spec } from "../../shared/arguments/check.ts";
+import { type Classes, registryOf } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { ClientProcess } from "../cluster/client-processes/client-process.ts";
@@ -38,6 +39,8 @@ import { VirtualDate } from "./virtual-date.ts";
 /** Options for `cluster.connect()`: the session TTL and the client's limits. */
 export interface TestConnectOptions extends Partial<RemoteLimits> {
   /** As in `connect()`. */
+  readonly classes?: Classes;
+  /** As in `connect()`. */
   readonly outageTimeoutMs?: number;
   /** TTL of the client's shared session in milliseconds. Default: 10,000. */
   readonly sessionTtlMs?: number;
@@ -52,6 +55,7 @@ const validParty = rule(
 
 const CONNECT: Spec<TestConnectOptions> = {
   ...LIMITS,
+  classes: QUORATE.classes,
   outageTimeoutMs: QUORATE.outageTimeoutMs,
   sessionTtlMs: QUORATE.sessionTtlMs,
   logger: QUORATE.logger,
@@ -191,6 +195,7 @@ export class TestCluster implements AsyncDisposable {
       sessionTtlMs = DEFAULT_SESSION_MS,
       outageTimeoutMs = DEFAULT_OUTAGE_TIMEOUT_MS,
       logger: clientLogger,
+      classes,
       ...limits
     } = checkOptions("cluster.connect", options, CONNECT);
     if (this.#isClosed) throw closedError();
@@ -209,6 +214,7 @@ export class TestCluster implements AsyncDisposable {
     const { quorate } = program.start();
     const { clock } = quorate.store;
     logOf(clock).attach(clientLogger);
+    registryOf(quorate.store).add(classes);
     if (this.#hasVirtualDate) {
       const virtualDate = new VirtualDate(() => clock.wallClock());
       this.#virtualDates.push(virtualDate);

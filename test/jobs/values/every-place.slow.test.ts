@@ -11,11 +11,18 @@ import { LIMIT, open } from "../../backends/postgres/clients.ts";
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
+import { Box, classes, Money } from "./classes.ts";
 import { typedValues } from "./generated.ts";
 
 const generated = fc.sample(typedValues, { seed: 1, numRuns: 12 }).filter((value) => value !== null);
 /** The last is too large for a task's record and for a parent's inbox. */
-const VALUES = [...generated, new Date(1), Number.NaN, { at: new Date(1), text: "é".repeat(20_000) }];
+const VALUES = [
+  ...generated,
+  new Date(1),
+  new Money(1),
+  Number.NaN,
+  { at: new Box(new Date(1)), text: "é".repeat(20_000) },
+];
 const CODECS = { plain: {}, encrypted: { codec: encrypted({ keys: [{ id: "a", secret: Buffer.alloc(32, 1) }] }) } };
 
 async function checkTasks(q, name, options) {
@@ -113,14 +120,14 @@ async function checkAll(t, q) {
 test("on a member", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-values-"));
   t.after(() => rmSync(dataDir, { recursive: true, force: true }));
-  await using q = await start({ dataDir, ...LIMIT, sessionTtlMs: 60_000 });
+  await using q = await start({ dataDir, ...LIMIT, sessionTtlMs: 60_000, classes });
   await checkAll(t, q);
 });
 
 test("on PostgreSQL", { skip: missing(POSTGRES) }, async (t) => {
   const server = await PostgresServer.start();
   t.after(() => server.stop());
-  await using q = await open(server.connectionString, { schema: "quorate" });
+  await using q = await open(server.connectionString, { schema: "quorate", classes });
   await checkAll(t, q);
 
   await t.test("the view shows a date as its string", async () => {

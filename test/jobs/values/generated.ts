@@ -1,5 +1,6 @@
 /** Generates values with the types that are kept, and with parts that look like the library's markers. */
 import fc from "fast-check";
+import { Box, Money, Payment, Wrapper } from "./classes.ts";
 
 const KEYS = [
   "a",
@@ -52,14 +53,42 @@ export const jsonValues = fc.letrec((tie) => ({
   value: fc.oneof({ maxDepth: 3 }, jsonLeaf, fc.array(tie("value"), few), objectOf(tie("value"))),
 })).value;
 
-export const typedValues = fc.letrec((tie) => ({
-  value: fc.oneof(
-    { maxDepth: 3 },
-    fc.oneof(jsonLeaf, typedLeaf),
-    fc.array(fc.option(tie("value"), { nil: undefined }), few),
-    objectOf(tie("value")),
-    objectOf(tie("value")),
-    fc.array(fc.tuple(tie("value"), tie("value")), few).map((entries) => new Map(entries)),
-    fc.array(tie("value"), few).map((members) => new Set(members)),
-  ),
-})).value;
+/** @param others gives further values, which may contain `inner` ones */
+const valuesWith = (others) =>
+  fc.letrec((tie) => ({
+    value: fc.oneof(
+      { maxDepth: 3 },
+      fc.oneof(jsonLeaf, typedLeaf),
+      fc.array(fc.option(tie("value"), { nil: undefined }), few),
+      objectOf(tie("value")),
+      objectOf(tie("value")),
+      fc.array(fc.tuple(tie("value"), tie("value")), few).map((entries) => new Map(entries)),
+      fc.array(tie("value"), few).map((members) => new Set(members)),
+      ...others(tie("value")),
+    ),
+  })).value;
+
+const registered = (inner) => [
+  fc.bigInt().map((cents) => new Money(cents)),
+  inner.map((content) => new Box(content)),
+  inner.map((each) => new Wrapper(each)),
+  inner.map((detail) => Object.assign(new Error("failed"), { detail })),
+];
+
+/** Values that come back equal, with the classes of `classes.ts`. */
+export const typedValues = valuesWith(registered);
+
+/** Also has getters that are lost, and errors whose cause and inner errors are not enumerable. */
+export const valuesWithGetters = valuesWith((inner) => [
+  ...registered(inner),
+  inner.map((status) => new Payment(status)),
+  fc
+    .tuple(
+      fc.oneof(
+        jsonLeaf,
+        fc.bigInt().map((cents) => new Money(cents)),
+      ),
+      fc.string({ maxLength: 4 }),
+    )
+    .map(([data, message]) => new AggregateError([new Error(message, { cause: { data } })], message, { cause: data })),
+]);

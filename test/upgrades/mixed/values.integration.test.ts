@@ -1,9 +1,11 @@
 /** Processes of the latest release and current ones read the types of each other's values. */
+
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../../src/core.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
+import { classes, Money, Payment } from "../../jobs/values/classes.ts";
 import { captureWarnings } from "../../manual/arguments/support.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 
@@ -19,7 +21,7 @@ async function setUp(t, isEncrypted = false) {
     world,
     released,
     run: (promise) => world.runUntil(promise),
-    q: new current.Quorate(world.client().store),
+    q: new current.Quorate(world.client().store, { classes }),
     old: new released.Quorate(world.client().store),
     options: isEncrypted ? { codec: encrypted({ keys }) } : {},
     oldOptions: isEncrypted ? { codec: encryption.encrypted({ keys }) } : {},
@@ -78,6 +80,96 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
     const [listed] = await run(old.schedules.list());
     await run(old.schedules.put("s", { ...listed, input: { at: "noon" } }));
     assert.deepEqual((await run(q.schedules.list()))[0].input, { at: "noon" });
+  });
+
+  /** Runs a handler to its `receive` in this release, and returns the outcome of its replay in the latest one. */
+  async function replayed(t, handler) {
+    const { world, run, q, old } = await setUp(t);
+    const type = q.tasks.define("t", handler);
+    const worker = type.start();
+    const task = await run(type.submit(null));
+    await world.advance(60_000);
+    await run(worker.drain());
+    old.tasks
+      .define("t", handler)
+      .start()
+      .on("failed", () => undefined);
+    await run(task.send("m"));
+    return await run(task.result());
+  }
+
+  const after = (step, read) => async (_, task) => {
+    const value = await task.step("step", step).catch((error) => error);
+    await task.receive("m");
+    return read(value);
+  };
+
+  test("it reads a value with lost getters as before, and a returned error with its cause", async (t) => {
+    const cause = new Error("inner");
+    for (const value of [new Payment(1), [new Payment(new Date(0)), 5n], [new Date(0), new Payment({ a: [1] })]]) {
+      assert.deepEqual(
+        await replayed(
+          t,
+          after(
+            () => value,
+            (got) => got,
+          ),
+        ),
+        structuredClone(value),
+      );
+    }
+    const step = () => new Error("outer", { cause });
+    assert.equal(
+      await replayed(
+        t,
+        after(step, (error) => error.cause.message),
+      ),
+      "inner",
+    );
+  });
+
+  test("it fails a task with a registered instance, and never hands over its JSON", async (t) => {
+    const message = /a stored value has a type that this release or runtime lacks/;
+    await assert.rejects(
+      replayed(
+        t,
+        after(
+          () => ({ n: 1, fee: new Money(5) }),
+          () => "wrong",
+        ),
+      ),
+      message,
+    );
+    const { run, q, old } = await setUp(t);
+    const type = old.tasks.define("input", () => "wrong");
+    type.start().on("failed", () => undefined);
+    await assert.rejects(run(q.tasks.type("input").run(new Money(5))), message);
+  });
+
+  test("it takes an instance in a thrown error for a lost part, and reads the other new parts", async (t) => {
+    const fields = { fee: new Money(5), fees: [new Money(5)], meta: { inner: new Error("inner"), fee: new Money(5) } };
+    const step = () => Promise.reject(Object.assign(new Error("no"), fields));
+    const handler = (read) => after(step, read);
+    for (const read of [(error) => error.fee, (error) => error.fees, (error) => error.meta.fee])
+      await assert.rejects(replayed(t, handler(read)), /which the copy of the error of "step" lacks/);
+    assert.equal(
+      await replayed(
+        t,
+        handler((error) => error.meta.inner.message),
+      ),
+      "inner",
+    );
+  });
+
+  test("its client lists the JSON of a registered instance, and rejects its result", async (t) => {
+    const { run, q, old } = await setUp(t);
+    const type = q.tasks.define("t", () => ({ fee: new Money(5) }));
+    type.start();
+    const task = await run(type.submit(null));
+    await run(task.result());
+    const handle = old.tasks.type("t").handle(task.id);
+    assert.deepEqual((await run(handle.status())).result, { fee: "5" });
+    await assert.rejects(run(handle.result()), { code: "INVALID_VALUE" });
   });
 
   test("it runs a saga with a date", async (t) => {

@@ -12,6 +12,7 @@
 
 import type { Clock } from "../../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import type { ClassRegistry } from "../../../shared/arguments/classes.ts";
 import { asContext } from "../../../shared/arguments/context.ts";
 import { storedResult } from "../../codec/partial-result.ts";
 import { messageOf } from "../../context/error-message.ts";
@@ -28,6 +29,7 @@ const GRACE_MS = 1_000;
 /** The inputs of an attempt, other than the step definition. */
 export interface AttemptOptions {
   readonly clock: Clock;
+  readonly classes: ClassRegistry;
   /** Names the saga type in warnings. */
   readonly sagaName: string;
   readonly input: unknown;
@@ -64,7 +66,7 @@ export class SagaAttempt {
   async #run(step: Step, options: AttemptOptions): Promise<SagaInput> {
     const { name, timeoutMs } = step;
     const { kind, attempt } = this.begin;
-    const { input, id, path, fence, outputs } = options;
+    const { input, id, path, fence, outputs, classes } = options;
     const branch = `${path}/${name}`;
     const { signal } = this.#controller;
     const timer = Number.isFinite(timeoutMs)
@@ -76,7 +78,8 @@ export class SagaAttempt {
       const call = async (): Promise<unknown> =>
         kind === "run" ? step.run(input, context) : step.compensate?.(input, context);
       const returned = await this.#awaitWithGracePeriod(inHandlerTime(this.#clock, call));
-      const stored = kind === "run" ? storedOutput(storedResult(returned, outputName(options.sagaName, name))) : {};
+      const stored =
+        kind === "run" ? storedOutput(storedResult(returned, outputName(options.sagaName, name), { classes })) : {};
       return { type: "done", step: name, kind, ...stored };
     } catch (error) {
       // A transaction that has lost a branch has committed the others, so another attempt would repeat those.

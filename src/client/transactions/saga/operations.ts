@@ -5,6 +5,7 @@
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
+import { registryOf } from "../../../shared/arguments/classes.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { byteString, byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
@@ -159,7 +160,13 @@ export class SagaOperations<Outputs> {
       ...AUDIT,
       output: is.anything,
     });
-    const { json, types } = serializeArgument(given, "operations.skip", "output", MAX_RESULT_BYTES);
+    const { json, types } = serializeArgument(
+      given,
+      "operations.skip",
+      "output",
+      MAX_RESULT_BYTES,
+      registryOf(this.#writer.store),
+    );
     const output = storedOutput({ value: JSON.parse(json), types: types.length > 0 ? types : undefined });
     return await this.#repair(id, audit, (saga) => {
       const { record, unmatched } = saga;

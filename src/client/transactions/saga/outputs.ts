@@ -6,11 +6,12 @@
  *     otherwise ───────────▶ `notStored`, and in `output` the fields that fit; reading another field throws
  */
 
+import { registryOf } from "../../../shared/arguments/classes.ts";
 import { type NotStored, tooLarge } from "../../../shared/arguments/result.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
 import { MAX_RESULT_BYTES, type StoredResult, shorten, storedPart, withResult } from "../../codec/partial-result.ts";
-import { hasNote, noteText, splitNote } from "../../codec/type-note.ts";
+import { hasNote, noteText, type Reading, splitNote } from "../../codec/type-note.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { decodeJson } from "../../kv/codec.ts";
@@ -59,7 +60,7 @@ export class SagaOutputs {
     const bytes = json.length;
     if (bytes <= SMALL_OUTPUT_BYTES) return storedOutput(whole);
     const fit = (why: NotStored): StoredResult =>
-      shorten(whole, Math.max(bytes - excessBytes, SMALL_OUTPUT_BYTES), why);
+      shorten(whole, Math.max(bytes - excessBytes, SMALL_OUTPUT_BYTES), why, registryOf(this.#store));
     if (bytes > MAX_RESULT_BYTES) return storedOutput(fit(tooLarge(bytes, MAX_RESULT_BYTES)));
     const total = Object.values(record.steps).reduce((sum, { chunks }) => sum + (chunks?.bytes ?? 0), bytes);
     if (total > MAX_CHUNKED_BYTES) {
@@ -108,18 +109,23 @@ export class SagaOutputs {
     return await this.load(record, async (range) => (await ctx.race(this.#store.range(range, ctx.callOptions()))).kvs);
   }
 
-  /** Returns the outputs of the completed steps by name, omitting steps that returned undefined. */
-  byStep({ steps }: SagaRecord): Readonly<Record<string, unknown>> {
+  /**
+   * Returns the outputs of the completed steps by name, omitting steps that returned undefined.
+   * @param isLenient gives the JSON of an instance whose class this client lacks
+   * @throws QuorateError `CLASS_NOT_REGISTERED`, `INVALID_VALUE`
+   */
+  byStep({ steps }: SagaRecord, isLenient?: true): Readonly<Record<string, unknown>> {
     const outputs = {};
     for (const [name, step] of Object.entries(steps)) {
-      if (step.run === "done" && step.output !== undefined) withResult(outputs, name, this.#of(step), describe(name));
+      if (step.run === "done" && step.output !== undefined)
+        withResult(outputs, name, this.#of(step), this.#reading(name, isLenient));
     }
     return outputs;
   }
 
   /** Returns the records of the steps as `status()` reports them. */
   steps({ steps }: SagaRecord): Readonly<Record<string, StepRecord>> {
-    return this.#mapSteps(steps, (step, result, name) => withResult(step, "output", result, describe(name)));
+    return this.#mapSteps(steps, (step, result, name) => withResult(step, "output", result, this.#reading(name, true)));
   }
 
   /** Like `steps`, but leaves out what would throw, and outputs whose chunks were not loaded. */
@@ -128,6 +134,10 @@ export class SagaOutputs {
       const output = storedPart(result);
       return output === undefined ? step : { ...step, output };
     });
+  }
+
+  #reading(step: string, isLenient: true | undefined): Reading {
+    return { classes: registryOf(this.#store), description: `the output of step ${step}`, isLenient };
   }
 
   #mapSteps(
@@ -171,10 +181,6 @@ export function withOutputOf<Target extends { readonly outputs: unknown }>(
 
 function sized(bytes: number, why: string): NotStored {
   return { problem: `has ${bytes} bytes as JSON, and ${why}` };
-}
-
-function describe(step: string): string {
-  return `the output of step ${step}`;
 }
 
 function describeMissing({ value, notStored }: StoredResult): string {

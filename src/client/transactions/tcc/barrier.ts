@@ -24,6 +24,7 @@
 
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
+import type { ClassRegistry } from "../../../shared/arguments/classes.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { type StoredResult, withResult } from "../../codec/partial-result.ts";
 import type { Stored } from "../../codec/stored.ts";
@@ -122,8 +123,11 @@ async function shortenBranch(branch: string): Promise<string> {
   return `${branch.slice(0, TRUNCATED_PREFIX_LENGTH)}#${await sha256(new TextEncoder().encode(branch))}`;
 }
 
-export function duplicateOf<T>(key: string, stored: StoredResult): BarrierResult<T> {
-  return withResult({ did: "duplicate" }, "result", stored, `the result of ${key}`) as BarrierResult<T>;
+export function duplicateOf<T>(key: string, stored: StoredResult, classes: ClassRegistry): BarrierResult<T> {
+  return withResult({ did: "duplicate" }, "result", stored, {
+    classes,
+    description: `the result of ${key}`,
+  }) as BarrierResult<T>;
 }
 
 /** The error for a try that arrives after its cancel. */

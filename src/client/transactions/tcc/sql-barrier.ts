@@ -4,6 +4,7 @@
  */
 
 import { checkOptions, invalidArgument, required, type Spec } from "../../../shared/arguments/check.ts";
+import { type Classes, ClassRegistry, classesOption } from "../../../shared/arguments/classes.ts";
 import { describe } from "../../../shared/arguments/describe.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { type Omission, type StoredResult, storedResult } from "../../codec/partial-result.ts";
@@ -41,6 +42,8 @@ export interface SqlBarrierOptions<Tx> {
   readonly table?: string;
   /** Returns the time in Unix milliseconds; default: the system clock. */
   readonly now?: () => number;
+  /** Like the client option `classes`, for the results that repeated calls get. */
+  readonly classes?: Classes;
 }
 
 /** An idempotency barrier stored in an SQL table. */
@@ -61,6 +64,7 @@ const OPTIONS: Spec<SqlBarrierOptions<unknown>> = {
   query: required(is.callback),
   table: is.matching(/^[A-Za-z_]\w*(?:\.[A-Za-z_]\w*)?$/, 'a table name of letters, digits and "_"'),
   now: is.callback,
+  classes: classesOption,
 };
 
 /** One of the deadlocked calls proceeds each time, so only more failing duplicates than this exhaust the attempts. */
@@ -89,7 +93,9 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
     query,
     table = "quorate_barrier",
     now = Date.now,
+    classes: given,
   } = checkOptions("sqlBarrier", options, OPTIONS);
+  const classes = new ClassRegistry().add(given);
   const statements = STATEMENTS[dialect](table);
   const rowOf = async (tx: Tx, branch: string, operation: string): Promise<Row | null> => {
     const [row] = (await query(tx, statements.select, [branch, operation])).rows;
@@ -172,11 +178,11 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
               `an unfinished attempt at ${key} has left its row in ${table}, so the work ran COMMIT or DDL, or the table is not transactional`,
             );
           }
-          return duplicateOf(key, decodeResult(own.result));
+          return duplicateOf(key, decodeResult(own.result), classes);
         }
         hasWorked = true;
         const result = await work(tx);
-        const text = encodeResult(storedResult(result, `sqlBarrier ${table}: the result`));
+        const text = encodeResult(storedResult(result, `sqlBarrier ${table}: the result`, { classes }));
         // Run the update even if there is no result to store. If the row is gone, `work` caught an error that had
         // rolled back the transaction.
         if (

@@ -6,6 +6,7 @@
  */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { type ClassRegistry, registryOf } from "../../../shared/arguments/classes.ts";
 import { tooLarge, warnNotStored } from "../../../shared/arguments/result.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
@@ -91,6 +92,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
   const { keepMs = BARRIER_KEEP_MS } = checkOptions("storeBarrier", options, { keepMs: period });
   const prefix = namePrefix("barrier", name);
   const { store } = kv;
+  const classes = registryOf(store);
   const retentionLeases = new TtlLeases(store, keepMs, LEASE_MARGIN_MS);
   return {
     async once<T>(
@@ -125,7 +127,8 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
           for (const rowOperation of [undoes, operation]) put(rowOperation, { by: operation });
           return { did: "empty" };
         }
-        if (own !== null) return duplicateOf(key, { value: own.result, types: own.types, notStored: own.notStored });
+        if (own !== null)
+          return duplicateOf(key, { value: own.result, types: own.types, notStored: own.notStored }, classes);
         if (operation === "try" && (await read("confirm"))?.tried === true) {
           throw refused(
             `${branch} was already confirmed, so its try was rejected: use a new ID, or leave out uniqueKeys: false`,
@@ -134,7 +137,11 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         const result = await work(tx);
         // Move the branch's first row to this call's lease, so that neither row outlives the other.
         if (undoes !== null) put(undoes, { by: UNDONE });
-        const { value, types, notStored } = rowResult(result, `storeBarrier ${JSON.stringify(name)}: the result`);
+        const { value, types, notStored } = rowResult(
+          result,
+          `storeBarrier ${JSON.stringify(name)}: the result`,
+          classes,
+        );
         const tried = operation === "confirm" ? await read("try") : null;
         put(operation, { by: operation, result: value, types, notStored, ...(tried === null ? {} : { tried: true }) });
         if (tried !== null && jsonBytes(tried) <= MAX_MOVED_BYTES) put("try", tried);
@@ -156,11 +163,11 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
   };
 }
 
-function rowResult(result: unknown, description: string): StoredResult {
-  const stored = storedResult(result, description);
+function rowResult(result: unknown, description: string, classes: ClassRegistry): StoredResult {
+  const stored = storedResult(result, description, { classes });
   const bytes = jsonBytes(stored.value);
   if (bytes <= MAX_RESULT_BYTES) return stored;
   const why = tooLarge(bytes, MAX_RESULT_BYTES);
   warnNotStored(description, why);
-  return shorten(stored, MAX_SHORTENED_BYTES, why);
+  return shorten(stored, MAX_SHORTENED_BYTES, why, classes);
 }

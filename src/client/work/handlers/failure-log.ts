@@ -5,7 +5,9 @@
  * one do not hide those of another.
  * Failures beyond the budget are counted, and the count is written when the window or the process ends.
  */
+
 import type { Clock } from "../../../environment.ts";
+import { innerErrorsOf } from "../../../errors.ts";
 import { escapeControls } from "../../../shared/arguments/control-characters.ts";
 import { logOf, writeError, writeOnExit } from "../../../shared/arguments/warning.ts";
 import { reasonOf } from "../../context/error-message.ts";
@@ -96,7 +98,8 @@ function write(line: string): void {
 
 function describeFailure({ reason, error }: Failure): string {
   try {
-    const { cause, errors, code, message, stack } = Object(error) as Record<string, unknown>;
+    const { cause, code, message, stack } = Object(error) as Record<string, unknown>;
+    const errors = innerErrorsOf(error);
     // The message of a wrapper, such as "fetch failed", says little without its cause.
     const inner: unknown = cause ?? (Array.isArray(errors) ? errors[0] : undefined);
     const because = inner === undefined ? "" : `; caused by ${truncate(reasonOf(inner))}`;

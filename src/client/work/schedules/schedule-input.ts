@@ -3,7 +3,9 @@
  * its schema.
  */
 
-import { type OperationContext } from "../../context/operation-context.ts";
+import type { ClassRegistry } from "../../../shared/arguments/classes.ts";
+import { areEqual } from "../../codec/equal-values.ts";
+import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { encodeJson, MAX_VALUE_BYTES } from "../tasks/format/task/record.ts";
 import { reencryptInput } from "../tasks/store/reencryption.ts";
 import { plainValue } from "../tasks/store/task-codec.ts";
@@ -78,12 +80,29 @@ export async function reencryptedInput(type: AnyTaskType, stored: unknown): Prom
 }
 
 /** Decodes an input if this client has its codec. `put` accepts the result in either case. */
-export function listedInput(typeOf: () => AnyTaskType, stored: unknown): { readonly input?: unknown } {
+export function listedInput(
+  typeOf: () => AnyTaskType,
+  stored: unknown,
+  classes: ClassRegistry,
+): { readonly input?: unknown } {
   if (stored === undefined) return {};
-  if (!isEncoded(stored)) return { input: plainValue(stored, "the input") };
+  if (!isEncoded(stored)) return { input: plainValue(stored, { classes, description: "the input", isLenient: true }) };
   try {
-    return { input: typeOf().codec.known().revive(stored, "the input") };
+    return { input: typeOf().codec.known().lenient().revive(stored, "the input") };
   } catch {
     return { input: leaveUndecoded(stored) };
   }
+}
+
+/** Returns `current` if `next` is what a client without its classes has listed of it, so that putting it back keeps them. */
+export function keepingClasses(type: AnyTaskType, current: unknown, next: unknown): unknown {
+  const codec = type.codec.known();
+  try {
+    codec.revive(current, "the input");
+    return next;
+  } catch (error) {
+    if (!hasCode(error, "CLASS_NOT_REGISTERED")) return next;
+  }
+  const [listed, given] = [current, next].map((stored) => listedInput(() => type, stored, codec.classes).input);
+  return areEqual(listed, given) ? current : next;
 }

@@ -1,6 +1,7 @@
 /** Creates, changes, lists and triggers schedules. `scheduler.ts` fires them. */
 
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
+import { registryOf } from "../../../shared/arguments/classes.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { refuseInReplay } from "../../context/replay-guard.ts";
@@ -22,7 +23,14 @@ import { checkSchedule, rejectChanged } from "./check-schedule.ts";
 import { FirstRuns } from "./first-runs.ts";
 import { readLateness } from "./lateness.ts";
 import { unfinishedRun } from "./overlap.ts";
-import { checkEncryption, listedInput, splitTaskType, type TypedScheduleOptions, takeInput } from "./schedule-input.ts";
+import {
+  checkEncryption,
+  keepingClasses,
+  listedInput,
+  splitTaskType,
+  type TypedScheduleOptions,
+  takeInput,
+} from "./schedule-input.ts";
 import { Scheduler } from "./scheduler.ts";
 import {
   decodeSchedule,
@@ -118,7 +126,9 @@ export class Schedules {
     for (let isRetry = false; ; isRetry = true) {
       using _turn = isRetry ? await retryTurn(store, key, ctx) : null;
       const existing = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
-      const stored = replacement(existing === undefined ? null : tryDecodeSchedule(existing), options, first);
+      const current = existing === undefined ? null : tryDecodeSchedule(existing);
+      const kept = current?.task === options.task ? keepingClasses(type ?? named, current.input, input) : input;
+      const stored = replacement(current, { ...options, input: kept }, first);
       // The size limit is below the store's, because firing the schedule writes more data in the same transaction.
       const value = encodeSchedule(stored);
       checkSize(value.length, "a schedule");
@@ -209,7 +219,7 @@ export class Schedules {
           ...schedule,
           ...(bounds && { bounds }),
           ...(pausedAt !== undefined && { pausedAt }),
-          ...listedInput(() => typeOf(stored.task), stored.input),
+          ...listedInput(() => typeOf(stored.task), stored.input, registryOf(this.#sessions.store)),
           name: nameOf(kv.key),
         },
       ];

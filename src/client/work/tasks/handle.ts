@@ -63,6 +63,12 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
     this.duplicate = duplicate;
   }
 
+  /** @internal Returns a handle that reads the JSON of an instance whose class this client lacks. */
+  lenient(): TaskHandle<Out, In, Messages> {
+    const typeContext = { ...this.#typeContext, codec: this.#typeContext.codec.lenient() };
+    return new TaskHandle(typeContext, this.id, this.duplicate);
+  }
+
   /** @internal */
   get typeContext(): TaskTypeContext {
     return this.#typeContext;
@@ -72,7 +78,7 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
    * Waits for the handler's result. A client's waiters share one watch per task type. The message of `TASK_FAILED`
    * gives the reason, and its `cause` the handler's last error.
    * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`, `TASK_UNKNOWN`, `RESULT_NOT_STORED`; `INVALID_VALUE` if this
-   * client lacks the result's codec
+   * client lacks the result's codec, and `CLASS_NOT_REGISTERED` if it lacks one of its classes
    */
   async result(options?: CallOptions): Promise<Stored<Out>> {
     return await this.#result(checkOptions("task.result", options, is.CALL), "waitForOutcome");

@@ -4,8 +4,9 @@
  */
 
 import { isError } from "../../../errors.ts";
+import { shownForm } from "../../../shared/arguments/classes.ts";
 import { tagOf } from "../../../shared/arguments/describe.ts";
-import { fieldsOfError } from "../../../shared/arguments/survey.ts";
+import { fieldsOfError } from "../../../shared/arguments/error-fields.ts";
 import { structured } from "../../codec/structured.ts";
 import { encodeBytes } from "../../codec/type-note.ts";
 import { TaskCodec } from "./store/task-codec.ts";
@@ -14,7 +15,7 @@ import { isUndecoded } from "./store/value-envelope.ts";
 /** Limits the copies of repeated references, whose number can be exponential in the stored size. */
 const MAX_REPEATS = 10_000;
 
-const codec = new TaskCodec("", structured(), new Map());
+const codec = new TaskCodec("", structured(), new Map()).lenient();
 
 /**
  * Returns a JSON value for a value that a client has read, and an equal value for plain JSON. Bigints, dates and `NaN` become
@@ -23,7 +24,8 @@ const codec = new TaskCodec("", structured(), new Map());
 export function readable(value: unknown): unknown {
   const [ancestors, seen] = [new Set<object>(), new Set<object>()];
   let repeats = 0;
-  const convert = (part: unknown): unknown => {
+  const convert = (given: unknown): unknown => {
+    const part = shownForm(given);
     if (typeof part === "bigint" || (typeof part === "number" && !Number.isFinite(part))) return String(part);
     if (typeof part !== "object" || part === null) return part;
     if (ancestors.has(part)) return "[Circular]";

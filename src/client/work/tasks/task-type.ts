@@ -1,6 +1,7 @@
 /** The public operations on all tasks of one type. */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
+import { registryOf } from "../../../shared/arguments/classes.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { Stored } from "../../codec/stored.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
@@ -120,7 +121,7 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
       store,
       layout: this.#queue.layout,
       keys,
-      codec: new TaskCodec(name, options.codec, codecs),
+      codec: new TaskCodec(name, options.codec, codecs, registryOf(store)),
       perKey: options.perKey || undefined,
       messageSchemas,
       knownMessageSchemas: () => messageSchemas ?? services.messageSchemas.get(name),

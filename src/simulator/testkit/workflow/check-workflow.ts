@@ -3,6 +3,7 @@
 import { isDeepStrictEqual } from "node:util";
 import type { TaskMessages } from "../../../client/work/tasks/format/task/message-types.ts";
 import { checkOptions, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { classesOption } from "../../../shared/arguments/classes.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { testCluster } from "../test-cluster.ts";
 import { VirtualDate } from "../virtual-date.ts";
@@ -18,6 +19,7 @@ import { type Ending, type Run, WorkflowRun } from "./workflow-run.ts";
 const CHECK: Spec<WorkflowCheckOptions<unknown, unknown>> = {
   input: is.anything,
   drive: is.callback,
+  classes: classesOption,
   beforeRun: is.callback,
   maxSteps: is.integer(1, 10_000),
   timeoutMs: is.positiveDuration,
@@ -54,8 +56,8 @@ export async function checkWorkflow<In, Out, Messages extends TaskMessages = Tas
   is.callback(define, "checkWorkflow", "define");
   options = checkOptions("checkWorkflow", options, CHECK);
   const { input, drive = () => undefined, beforeRun = () => undefined, maxSteps = 200, timeoutMs = 60_000 } = options;
-  const { deploy, strict = true, virtualDate = true } = options;
-  const settings = { define, deploy: deploy ?? define, input, drive, maxSteps, timeoutMs };
+  const { deploy, strict = true, virtualDate = true, classes = {} } = options;
+  const settings = { define, deploy: deploy ?? define, input, drive, maxSteps, timeoutMs, classes };
   const startDate = new Date();
   const run = async (plan: Plan): Promise<Run<Out>> => {
     await beforeRun();

@@ -1,4 +1,5 @@
 /** Exports the history of a real task, and replays it against new code. */
+
 import { Quorate } from "../../../client/api/quorate.ts";
 import type { CallOptions } from "../../../client/connection/store.ts";
 import { clusterContext } from "../../../client/session/cluster-context.ts";
@@ -10,6 +11,7 @@ import { ReadOnlyStore } from "../../../client/work/tasks/worker/replay/read-onl
 import { DEFAULT_REPLAY_TIMEOUT_MS, replayHistory } from "../../../client/work/tasks/worker/replay/replay-history.ts";
 import type { ReplayReport } from "../../../client/work/tasks/worker/replay/report.ts";
 import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
+import { type Classes, classesOption } from "../../../shared/arguments/classes.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { clientClock } from "../../../shared/node/clock.ts";
 import { nodeRandom } from "../../../shared/node/random.ts";
@@ -21,10 +23,13 @@ export interface WorkflowReplayOptions {
    * that has no result, the limit is a tenth of this. Default: 10,000.
    */
   readonly timeoutMs?: number;
+  /** The client option `classes`. */
+  readonly classes?: Classes;
 }
 
 const REPLAY: Spec<WorkflowReplayOptions> = {
   timeoutMs: is.positiveDuration,
+  classes: classesOption,
   [STRICT]: true,
 };
 
@@ -58,9 +63,9 @@ export async function replayWorkflow(
 ): Promise<ReplayReport> {
   is.callback(define, "replayWorkflow", "define");
   const { type } = checkHistory(history, "replayWorkflow: history");
-  const { timeoutMs = DEFAULT_REPLAY_TIMEOUT_MS } = checkOptions("replayWorkflow", options, REPLAY);
+  const { timeoutMs = DEFAULT_REPLAY_TIMEOUT_MS, classes = {} } = checkOptions("replayWorkflow", options, REPLAY);
   const store = new ReadOnlyStore({ clock: clientClock(), random: nodeRandom() }, null);
-  await using q = new Quorate(store);
+  await using q = new Quorate(store, { classes });
   const defined: unknown = await Promise.resolve(define(q, () => undefined));
   const workflow = [defined]
     .flat()

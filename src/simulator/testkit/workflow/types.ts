@@ -2,6 +2,7 @@ import type { Quorate } from "../../../client/api/quorate.ts";
 import type { Stored } from "../../../client/codec/stored.ts";
 import type { TaskMessages } from "../../../client/work/tasks/format/task/message-types.ts";
 import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
+import type { Classes } from "../../../shared/arguments/classes.ts";
 
 /**
  * Defines the workflow and its children with `q.tasks.define()`, without starting them, and returns the workflow. It is
@@ -18,6 +19,8 @@ export interface WorkflowCheckOptions<In, Out, Messages extends TaskMessages = T
   readonly input: In;
   /** Acts as the workflow's client in each run, for example by sending messages. `sleep` waits in virtual time. */
   readonly drive?: (handle: TaskHandle<Out, In, Messages>, sleep: (ms: number) => Promise<void>) => unknown;
+  /** The option `classes` of every client. */
+  readonly classes?: Classes;
   /** Called before each run. Reset your fake services here. */
   readonly beforeRun?: () => unknown;
   /** The most steps and tasks in one run. Default: 200. */

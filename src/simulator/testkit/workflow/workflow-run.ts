@@ -58,7 +58,9 @@ export interface Run<Out = unknown> extends Ending<Out> {
 export type Runner = (plan: Plan) => Promise<Run>;
 
 export interface RunSettings<In, Out>
-  extends Required<Pick<WorkflowCheckOptions<In, Out>, "input" | "drive" | "maxSteps" | "timeoutMs" | "deploy">> {
+  extends Required<
+    Pick<WorkflowCheckOptions<In, Out>, "input" | "drive" | "maxSteps" | "timeoutMs" | "deploy" | "classes">
+  > {
   readonly define: DefineWorkflow<In, Out>;
 }
 
@@ -191,7 +193,7 @@ export class WorkflowRun<In, Out> {
 
   /** Starts a process, and lets the application define its task types there. */
   async #connect(role: "client" | "worker", isNext: boolean) {
-    const q = await this.#cluster.connect({ sessionTtlMs: SESSION_TTL_MS });
+    const q = await this.#cluster.connect({ sessionTtlMs: SESSION_TTL_MS, classes: this.#settings.classes });
     this.#clients.push(q);
     this.#jump(0);
     const worker = {

@@ -2,6 +2,7 @@
 
 import type { QuorateError } from "../../../../errors.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { OnLostRead } from "../../../codec/type-note.ts";
 import type { Refusal } from "../../../context/unavailable.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import type { Step, StepIdentity, StepWrites } from "../format/steps/step-format.ts";
@@ -129,7 +130,7 @@ export interface Finish {
 /** One call of the handler. */
 export interface Call {
   readonly promise: StepPromise<unknown>;
-  readonly decode: (stored: unknown, step: Step) => unknown;
+  readonly decode: (stored: unknown, step: Step, onLostRead: OnLostRead) => unknown;
   /** Turns the decoded value into what the handler gets. */
   readonly present?: ((value: unknown, step: Step) => unknown) | undefined;
   /** Returns what a receive stores atomically with taking this message. */

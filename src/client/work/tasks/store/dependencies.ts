@@ -14,6 +14,7 @@
  */
 
 import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { OnLostRead } from "../../../codec/type-note.ts";
 import type { Store } from "../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
 import { readNamed } from "../../../kv/multi-read.ts";
@@ -63,7 +64,10 @@ export type StoredOutcome = TaskReference &
 interface OutcomeReader {
   readonly store: Store;
   readonly keys: TaskKeys;
-  readonly codec: { readonly cipher: TaskCipher; read(stored: unknown, name: string, type: string): Promise<unknown> };
+  readonly codec: {
+    readonly cipher: TaskCipher;
+    read(stored: unknown, name: string, type: string, onLostRead?: OnLostRead): Promise<unknown>;
+  };
 }
 
 const READ_BATCH_SIZE = 16;
@@ -186,16 +190,21 @@ export async function outcomesOf(
   dependant: Dependant,
   after: readonly TaskReference[],
   ctx: OperationContext,
+  onLostRead?: OnLostRead,
 ): Promise<readonly TaskOutcome[]> {
   const stored = await storedOutcomesOf(reader, dependant, after, ctx);
-  return await Promise.all(stored.map((outcome) => decodeOutcome(reader, outcome)));
+  return await Promise.all(stored.map((outcome) => decodeOutcome(reader, outcome, onLostRead)));
 }
 
-export async function decodeOutcome({ codec }: OutcomeReader, outcome: StoredOutcome): Promise<TaskOutcome> {
+export async function decodeOutcome(
+  { codec }: OutcomeReader,
+  outcome: StoredOutcome,
+  onLostRead?: OnLostRead,
+): Promise<TaskOutcome> {
   if (outcome.state === "failed") return { ...outcome, reason: codec.cipher.readText(outcome.reason) };
   if (outcome.state !== "done") return outcome;
   const { stored, ...task } = outcome;
   return await withResult(task, task.id, stored, (result) =>
-    codec.read(result, `the result of task ${task.id}`, task.type),
+    codec.read(result, `the result of task ${task.id}`, task.type, onLostRead),
   );
 }

@@ -1,7 +1,7 @@
 /** What a handler gets in place of a step's result that was not stored. The step is done, so only a read is an error. */
 import type { QuorateError } from "../../../../errors.ts";
+import { NOT_STORED } from "../../../../shared/arguments/lost-parts.ts";
 import { type NotStored, resultNotStored } from "../../../../shared/arguments/result.ts";
-import { NOT_STORED } from "../../../../shared/arguments/survey.ts";
 import { hasCode } from "../../../context/operation-context.ts";
 
 type MissingResult = QuorateError & NotStored;

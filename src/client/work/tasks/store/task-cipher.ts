@@ -34,6 +34,11 @@ export function isCipherError(error: unknown): error is QuorateError {
   return hasCode(error, "ENCRYPTION_KEY_MISSING", "DECRYPTION_FAILED", "NOT_ENCRYPTED");
 }
 
+/** Whether a stored value cannot be read without another key or class. The handler must not be able to catch that. */
+export function isUnreadable(error: unknown): error is QuorateError {
+  return isCipherError(error) || hasCode(error, "CLASS_NOT_REGISTERED");
+}
+
 export class TaskCipher {
   readonly #type: string;
   readonly #own: Encryption | undefined;

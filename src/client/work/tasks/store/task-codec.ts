@@ -10,6 +10,7 @@
 
 import { GrpcStatus, QuorateError } from "../../../../errors.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { ClassRegistry } from "../../../../shared/arguments/classes.ts";
 import { parseWithBigInts, stringifyExact } from "../../../../shared/arguments/json.ts";
 import { type NotStored, tooLarge, warnNotStored } from "../../../../shared/arguments/result.ts";
 import { CANNOT_BE_KEPT, type Refusal } from "../../../../shared/arguments/survey.ts";
@@ -24,8 +25,9 @@ import {
   serializeArgument,
   storedText,
 } from "../../../codec/serialize.ts";
-import { applyNote, codeOf } from "../../../codec/type-note.ts";
+import { applyNote, codeOf, type OnLostRead, type Reading } from "../../../codec/type-note.ts";
 import { reasonOf } from "../../../context/error-message.ts";
+import { hasCode } from "../../../context/operation-context.ts";
 import {
   byteStringOf,
   type Codec,
@@ -35,6 +37,7 @@ import {
   partsOf,
   STRUCTURED_PREFIX,
   textDecoder,
+  withClasses,
 } from "../../../kv/codec.ts";
 import { callDecode, callEncode } from "../../../kv/codec-calls.ts";
 import { encryptionOf, keyIdOf, notEncrypted } from "../../../kv/encryption.ts";
@@ -117,12 +120,20 @@ export function separateSchema(type: string, options: AnyTaskOptions): AnyTaskOp
 
 export class TaskCodec {
   readonly cipher: TaskCipher;
+  readonly classes: ClassRegistry;
+  #isLenient = false;
   readonly #type: string;
   readonly #description: string;
   readonly #given: Codec<unknown> | undefined;
   readonly #codecs: CodecsByType;
 
-  constructor(type: string, codec: Codec<unknown> | undefined, codecs: CodecsByType) {
+  constructor(
+    type: string,
+    codec: Codec<unknown> | undefined,
+    codecs: CodecsByType,
+    classes: ClassRegistry = new ClassRegistry(),
+  ) {
+    this.classes = classes;
     this.#type = type;
     this.#description = `task ${JSON.stringify(type)}`;
     this.#given = codec;
@@ -148,7 +159,18 @@ export class TaskCodec {
 
   /** Returns this or, if it has no codec, an equivalent with the codec that the client has set for the same type. */
   known(): TaskCodec {
-    return this.#given === undefined ? new TaskCodec(this.#type, this.#codecs.get(this.#type), this.#codecs) : this;
+    if (this.#given !== undefined) return this;
+    return new TaskCodec(this.#type, this.#codecs.get(this.#type), this.#codecs, this.classes);
+  }
+
+  /** Returns an equivalent that reads the JSON of an instance whose class this client lacks, for display. */
+  lenient(): TaskCodec {
+    // Creating a codec makes it the client's for this type, which a reader must not change.
+    const registered = this.#codecs.get(this.#type);
+    const lenient = new TaskCodec(this.#type, this.#given, this.#codecs, this.classes);
+    if (registered !== undefined) this.#codecs.set(this.#type, registered);
+    lenient.#isLenient = true;
+    return lenient;
   }
 
   /**
@@ -201,9 +223,10 @@ export class TaskCodec {
   #plainInput(input: unknown, call: string, name: string): unknown {
     if (input === undefined || input === null) return input;
     if (this.#isPlain) return escaped(new Serialized(stringifyExact(input, call, name, MAX_PAYLOAD_BYTES)));
-    if (this.#codec === undefined) return escaped(serializeArgument(input, call, name, MAX_PAYLOAD_BYTES));
+    if (this.#codec === undefined)
+      return escaped(serializeArgument(input, call, name, MAX_PAYLOAD_BYTES, this.classes));
     try {
-      return wrap(this.#codec, input);
+      return wrap(this.#codec, input, this.classes);
     } catch (error) {
       throw invalidArgument(`${call}: ${name} cannot be encoded: ${reasonOf(error)}`);
     }
@@ -251,32 +274,42 @@ export class TaskCodec {
   /**
    * Decodes a value for the handler. A worker without a codec refuses an encoded value, because it would store the
    * handler's result as plain JSON. The error is retryable, so the task can reach a worker that has the codec.
-   * @throws QuorateError `INVALID_VALUE`
+   * @throws QuorateError `INVALID_VALUE`, `CLASS_NOT_REGISTERED`
    */
-  revive(stored: unknown, name: string): unknown {
+  revive(stored: unknown, name: string, onLostRead?: OnLostRead): unknown {
     stored = this.decrypt(stored, name);
-    return isEncoded(stored) ? unwrap(this.#codec, stored, this.#type, name) : plainValue(stored, name);
+    const reading = this.#reading(name, onLostRead);
+    return isEncoded(stored) ? unwrap(this.#codec, stored, this.#type, reading) : plainValue(stored, reading);
+  }
+
+  #reading(description: string, onLostRead?: OnLostRead, isLenient = this.#isLenient): Reading {
+    return { classes: this.classes, description, onLostRead, isLenient: isLenient || undefined };
   }
 
   /**
    * Decodes a value of this or another task type. The output of `structured()` can be read without having set that codec.
-   * @throws QuorateError `INVALID_VALUE`
+   * @throws QuorateError `INVALID_VALUE`, `CLASS_NOT_REGISTERED`
    */
-  async read(stored: unknown, name: string, type: string = this.#type): Promise<unknown> {
+  read(stored: unknown, name: string, type?: string, onLostRead?: OnLostRead): Promise<unknown> {
+    return this.#read(stored, this.#reading(name, onLostRead), type);
+  }
+
+  async #read(stored: unknown, reading: Reading, type: string = this.#type): Promise<unknown> {
+    const name = reading.description;
     const ciphertext = ciphertextOf(stored);
     if (ciphertext !== undefined) stored = parsePlain(this.cipher.decryptAny(ciphertext, name));
     else if (type === this.#type) stored = this.decrypt(stored, name);
-    if (!isEncoded(stored)) return plainValue(stored, name);
+    if (!isEncoded(stored)) return plainValue(stored, reading);
     let codec = (type === this.#type ? this.#codec : undefined) ?? unlessPlain(formatOf(this.#codecs.get(type)));
     if (codec === undefined && TEXT in stored && looksStructured(stored[TEXT])) {
       codec = (await import("../../../codec/index.ts")).structured();
     }
-    return unwrap(codec ?? this.#codec, stored, type, name);
+    return unwrap(codec ?? this.#codec, stored, type, reading);
   }
 
   /** Like `read`, but returns the stored form if it cannot be decoded, so that the task can still be inspected. */
   inspect(stored: unknown, type?: string): Promise<unknown> {
-    return this.read(stored, "a value", type).catch((error: unknown) =>
+    return this.#read(stored, this.#reading("a value", undefined, true), type).catch((error: unknown) =>
       isMissingResult(error)
         ? { notStored: error.problem }
         : leaveUndecoded(isSerialized(stored) ? stored.toJSON() : stored),
@@ -314,13 +347,13 @@ export class TaskCodec {
     const codec = this.#codec;
     if (codec !== undefined) {
       try {
-        return withoutReads(() => encodeJson(wrap(codec, value)));
+        return withoutReads(() => encodeJson(wrap(codec, value, this.classes)));
       } catch (error) {
         // Another codec may encrypt, so its values must not fall back to JSON. `structured()` refuses errors and functions.
         if (!(EXTENDS_JSON in codec)) return { problem: `cannot be encoded (${reasonOf(error)})`, isTooLarge: false };
       }
     }
-    const serialized = serialize(value, { maxBytes, isPlain: this.#isPlain });
+    const serialized = serialize(value, { maxBytes, isPlain: this.#isPlain, classes: this.classes });
     return "problem" in serialized ? serialized : encodeJson(escaped(serialized));
   }
 }
@@ -347,12 +380,12 @@ function escaped(serialized: Serialized): Serialized | null {
     : serialized;
 }
 
-/** @throws QuorateError `RESULT_NOT_STORED`, `INVALID_VALUE`, `INVALID_ARGUMENT` */
-export function plainValue(stored: unknown, name: string): unknown {
+/** @throws QuorateError `RESULT_NOT_STORED`, `CLASS_NOT_REGISTERED`, `INVALID_VALUE`, `INVALID_ARGUMENT` */
+export function plainValue(stored: unknown, reading: Reading): unknown {
   if (!isSerialized(stored)) return unescapeValue(stored);
   const json = unescapeValue(stored.toJSON());
-  if (stored.types[1] !== codeOf("notStored")) return applyNote(json, stored.types);
-  throw missingResult(name, (json as { readonly notStored: string }).notStored);
+  if (stored.types[1] !== codeOf("notStored")) return applyNote(json, stored.types, reading);
+  throw missingResult(reading.description, (json as { readonly notStored: string }).notStored);
 }
 
 function warnIfCopied(type: string, input: unknown): void {
@@ -369,8 +402,8 @@ function looksStructured(text: string): boolean {
   return text.startsWith(STRUCTURED_PREFIX) || text.startsWith(RESERVED_JSON_PREFIX);
 }
 
-function wrap(codec: Codec<unknown>, value: unknown): unknown {
-  const encoded = callEncode(codec, value);
+function wrap(codec: Codec<unknown>, value: unknown, classes: ClassRegistry): unknown {
+  const encoded = callEncode(classes.isEmpty ? codec : withClasses(codec, { classes, description: "" }), value);
   if (typeof encoded !== "string") return { [BYTES]: btoa(byteStringOf(encoded, "the codec's output")) };
   const looksEncrypted = keyIdOf(encoded) !== undefined;
   // Each encryption of a value differs, so a codec that repeats its output has passed on the user's text.
@@ -387,14 +420,19 @@ function wrap(codec: Codec<unknown>, value: unknown): unknown {
   return { [TEXT]: encoded };
 }
 
-function unwrap(codec: Codec<unknown> | undefined, stored: Wrapped, type: string, name: string): unknown {
+function unwrap(codec: Codec<unknown> | undefined, stored: Wrapped, type: string, reading: Reading): unknown {
+  const name = reading.description;
   const remedy = `set the same codec option for the task type ${JSON.stringify(type)} in every client`;
   const failure = (problem: string, cause?: unknown): QuorateError =>
     new QuorateError("INVALID_VALUE", GrpcStatus.invalidArgument, `${name} ${problem}: ${remedy}`, { cause });
   if (codec === undefined) throw failure("was written with a codec, and this client has none");
   try {
-    return callDecode(codec, bytesOf(TEXT in stored ? byteStringOfText(stored[TEXT]) : atob(stored[BYTES])));
+    return callDecode(
+      withClasses(codec, reading),
+      bytesOf(TEXT in stored ? byteStringOfText(stored[TEXT]) : atob(stored[BYTES])),
+    );
   } catch (error) {
+    if (hasCode(error, "CLASS_NOT_REGISTERED")) throw error;
     throw failure(`cannot be decoded (${reasonOf(error)})`, error);
   }
 }

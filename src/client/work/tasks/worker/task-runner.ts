@@ -3,6 +3,7 @@
 import type { QuorateError } from "../../../../errors.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { OnLostRead } from "../../../codec/type-note.ts";
 import { ScopeUser } from "../../../context/guesses/async-scope.ts";
 import { inHandlerTime } from "../../../context/handler-time.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
@@ -24,7 +25,7 @@ import { checkSize, type Job } from "../format/task/record.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
 import { isCached } from "../run/state.ts";
 import { outcomesOf, type TaskOutcome } from "../store/dependencies.ts";
-import { isCipherError } from "../store/task-cipher.ts";
+import { isUnreadable } from "../store/task-cipher.ts";
 import { Attempt, type AttemptParts, Continuation, type Handler } from "./attempt/attempt.ts";
 import type { ClaimedTask } from "./attempt/claimed-task.ts";
 import { decryptionErrorOf } from "./attempt/decryption-check.ts";
@@ -380,14 +381,17 @@ export class TaskRunner {
     return kvs.length > 0;
   }
 
-  readonly #dependencies = async ({ delivery, after }: ClaimedTask): Promise<readonly TaskOutcome[]> => {
+  readonly #dependencies = async (
+    { delivery, after }: ClaimedTask,
+    onLostRead: OnLostRead,
+  ): Promise<readonly TaskOutcome[]> => {
     const { typeContext } = this.#parts;
     using ctx = new OperationContext(typeContext.store.clock, { signal: delivery.signal });
     try {
       const { id, run = delivery.messageId } = delivery.value;
-      return await outcomesOf(typeContext, { id, run }, after, ctx);
+      return await outcomesOf(typeContext, { id, run }, after, ctx, onLostRead);
     } catch (error) {
-      if (isCipherError(error) && delivery.held) this.#running.get(delivery.value.id)?.abort(error);
+      if (isUnreadable(error) && delivery.held) this.#running.get(delivery.value.id)?.abort(error);
       throw error;
     }
   };

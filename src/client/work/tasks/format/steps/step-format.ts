@@ -274,6 +274,8 @@ export interface ObjectCopy {
   readonly lost: readonly string[];
   /** Set if there are more of them. */
   readonly unnamed?: "symbols" | "any" | undefined;
+  /** The fields that hold an `instance`. They are also in `lost`, because older readers take that kind for `undefined`. */
+  readonly withInstances?: ObjectCopy["fields"] | undefined;
   /** The names that an error inherits from its `subclasses`, unless there are too many. */
   readonly members?: readonly string[] | undefined;
   /** Whether it also inherits symbols from them. Absent if that is unknown. */
@@ -284,6 +286,7 @@ export type ValueCopy =
   | readonly ["json", unknown]
   | readonly ["undefined"]
   | readonly ["number" | "bigint" | "date", string]
+  | readonly ["instance", json: unknown, types: readonly number[]]
   | readonly ["array", readonly ValueCopy[]]
   | readonly ["object" | "headers", ObjectCopy]
   | readonly ["error", ErrorCopy & Pick<TaskError, "name" | "message">];

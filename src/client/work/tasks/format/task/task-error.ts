@@ -1,4 +1,5 @@
 /** Converts thrown values to JSON of bounded size. */
+import { innerErrorsOf } from "../../../../../errors.ts";
 import { byteStringOfText } from "../../../../../shared/wire/byte-string.ts";
 import { reasonOf } from "../../../../context/error-message.ts";
 import type { StoredBrand } from "./stored-text.ts";
@@ -83,7 +84,8 @@ function copy(thrown: unknown, length: number, seen: unknown[]): TaskError {
   const inner = (value: unknown): TaskError[] =>
     value === undefined || seen.length >= MAX_ERRORS || seen.includes(value) ? [] : [copy(value, length, seen)];
   try {
-    const { name, message, stack, code, cause, errors } = Object(thrown) as Record<string, unknown>;
+    const { name, message, stack, code, cause } = Object(thrown) as Record<string, unknown>;
+    const errors = innerErrorsOf(thrown);
     const text = typeof message === "string" ? message : reasonOf(thrown);
     const [copiedCause] = inner(cause);
     // A stack trace begins with the message. Shorten the message there, so that truncation does not remove the frames.

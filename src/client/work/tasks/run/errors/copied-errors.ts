@@ -93,14 +93,20 @@ export class CopiedErrors {
       rememberCopy(error, { copy, match });
       return match?.at === 0;
     };
+    const { classes } = typeContext.codec;
     let isBuilt = false;
     const report = (part: LostPart): void => void (isBuilt && this.#onLostRead(stored, part));
-    const error = new Reviver(restoreClass, report, child === undefined).error("error", texts, thrown, original);
+    const error = new Reviver(restoreClass, report, child === undefined, classes).error(
+      "error",
+      texts,
+      thrown,
+      original,
+    );
     if (thrownCause !== undefined && texts.cause !== undefined) {
       error.cause =
         "value" in thrownCause
           ? thrownCause.value
-          : new Reviver(restoreClass, report, true).error("error.cause", texts.cause, thrownCause);
+          : new Reviver(restoreClass, report, true, classes).error("error.cause", texts.cause, thrownCause);
     }
     isBuilt = true;
     return { error, unlisted };

@@ -2,10 +2,25 @@
  * Describes what a step has thrown as bounded JSON, and records which parts it leaves out. `error-reviver.ts` makes an error
  * of that again.
  *
- * The errors of HTTP and database clients reference requests and connections, which hold credentials. So plain data is copied
- * whole, and any other object only by the fields that describe a response.
+ * Plain data is copied whole, with the errors, registered instances and decimals in it, and any other object only by the
+ * fields that describe a response (`shared/arguments/error-filters.ts`).
  */
 import { errorCopies, isError } from "../../../../../errors.ts";
+import type { ClassRegistry } from "../../../../../shared/arguments/classes.ts";
+import {
+  CREDENTIAL,
+  hasCredential,
+  holdsCredential,
+  isCredentialList,
+  isHeaders,
+  isWithheld,
+  keepsHeader,
+  REQUEST_FIELD,
+  RESPONSE_FIELD,
+  scalarJsonOf,
+} from "../../../../../shared/arguments/error-filters.ts";
+import { gettersOf, lostPartsOf } from "../../../../../shared/arguments/lost-parts.ts";
+import { serialize } from "../../../../codec/serialize.ts";
 import { lineageOf } from "../../format/steps/error-lineage.ts";
 import type { ObjectCopy, PlainStep, ValueCopy } from "../../format/steps/step-format.ts";
 import { type TaskError, toTaskError } from "../../format/task/task-error.ts";
@@ -22,16 +37,6 @@ const MAX_DEPTH = 6;
 const MAX_DATA_DEPTH = 1_000;
 const MAX_LOST_NAMES_LENGTH = 512;
 const TEXTS = new Set(["name", "message", "stack"]);
-
-const RESPONSE_FIELD = /^(status(Code|Text|Message)?|ok|code|type|message|data|body|headers|error)$/;
-const RESPONSE_HEADER = /^(content-type|retry-after(-ms)?)$|rate-?limit|request-?id|should-retry/i;
-const SUSPECT_HEADER = /auth(?!enticate)|session|token|jwt|[cx]srf|key$/i;
-const REQUEST_FIELD = /^_?(config|options|request|req|client|connection|socket|agent)$|^request(Body|Headers|Options)/;
-const CREDENTIAL = /^auth$|authorization|cookie|passw|secret|credential|signature|token$|(api|access|private)[-_]?key/i;
-/** AWS repeats these parts of a request in its errors. */
-const ECHOED_CREDENTIAL = /^(Token-\d+|AWSAccessKeyId|SignatureProvided|CanonicalRequest(Bytes)?)$/;
-const URL_WITH_PASSWORD = /^[a-z][\w+.-]*:\/\/[^/@:]*:[^/@]*@/i;
-const API_KEY_PARAMETER = /^((api[-_]?)?key|access_token|password)$/i;
 
 /** A `large` copy has more space for its data. */
 export type CopyExtent = "full" | "large";
@@ -65,6 +70,7 @@ export function failureOf(
   thrown: unknown,
   extent: CopyExtent = "full",
   listed: readonly ErrorCatalog[] = [],
+  classes?: ClassRegistry,
 ): Pick<PlainStep, "state" | "error" | "thrown"> {
   const failure = { state: "failed", error: toTaskError(thrown) } as const;
   const maxLength = maxValueLength(extent);
@@ -74,18 +80,13 @@ export function failureOf(
       return { ...failure, thrown: { value: asJson(thrown) } };
     }
     const object = typeof thrown === "object" && thrown !== null ? thrown : {};
-    return { ...failure, thrown: new Copier(extent, listed).thrown(object, failure.error) };
+    return { ...failure, thrown: new Copier(extent, listed, classes).thrown(object, failure.error) };
   } catch {
     // A getter or a proxy threw.
     return failure;
   } finally {
     copying = false;
   }
-}
-
-/** Whether no copy has a field of this name, because it may hold credentials. */
-export function isWithheld(name: string): boolean {
-  return REQUEST_FIELD.test(name) || CREDENTIAL.test(name);
 }
 
 function maxValueLength(extent: CopyExtent): number {
@@ -105,8 +106,10 @@ class Copier {
   readonly #maxNamesLength: number;
   readonly #ancestors = new Set<object>();
   readonly #listed: readonly ErrorCatalog[];
+  readonly #classes: ClassRegistry | undefined;
 
-  constructor(extent: CopyExtent, listed: readonly ErrorCatalog[]) {
+  constructor(extent: CopyExtent, listed: readonly ErrorCatalog[], classes: ClassRegistry | undefined) {
+    this.#classes = classes;
     this.#listed = listed;
     this.#maxLength = maxValueLength(extent);
     this.#freeLength = Math.max(this.#maxLength, MAX_DETAILS_LENGTH);
@@ -147,7 +150,7 @@ class Copier {
       owners.push(at);
       members.push(...Object.getOwnPropertyNames(at).filter((name) => name !== "constructor"));
     }
-    if (source === undefined) fields = withGetters(error, owners, fields);
+    if (source === undefined) fields = withGetters(error, owners, fields, this.#classes);
     for (const key of source?.details?.lost ?? []) {
       if (!Object.hasOwn(error, key)) fields = [...fields, { key, value: undefined, isHidden: true, isAccessor: true }];
     }
@@ -162,6 +165,7 @@ class Copier {
 
   #object(object: object, fields: readonly Field[], isAllowed: (name: string) => boolean): ObjectCopy {
     const copied: ObjectCopy["fields"][number][] = [];
+    const withInstances: typeof copied = [];
     const lost: string[] = [];
     let [lostLength, hasSymbols, isIncomplete] = [0, false, false];
     this.#ancestors.add(object);
@@ -169,14 +173,18 @@ class Copier {
       const name = typeof key === "string" ? key : Symbol.keyFor(key);
       const copy = name !== undefined && !isAccessor && isAllowed(name) ? this.#value(name, value) : null;
       if (name !== undefined && copy !== null) {
-        copied.push([name, copy, typeof key === "symbol" ? "symbol" : isHidden ? "hidden" : "own"]);
-      } else if (typeof key === "symbol") hasSymbols = true;
+        const list = hasInstance(copy) ? withInstances : copied;
+        list.push([name, copy, typeof key === "symbol" ? "symbol" : isHidden ? "hidden" : "own"]);
+        if (list === copied) continue;
+      }
+      if (typeof key === "symbol") hasSymbols = true;
       else if ((lostLength += key.length + 3) <= this.#maxNamesLength) lost.push(key);
       else isIncomplete = true;
     }
     this.#ancestors.delete(object);
     this.#freeLength -= Math.min(lostLength, this.#maxNamesLength);
-    return { fields: copied, lost, unnamed: isIncomplete ? "any" : hasSymbols ? "symbols" : undefined };
+    const unnamed = isIncomplete ? "any" : hasSymbols ? "symbols" : undefined;
+    return { fields: copied, lost, unnamed, ...(withInstances.length > 0 && { withInstances }) };
   }
 
   #value(name: string, value: unknown): ValueCopy | null {
@@ -195,12 +203,25 @@ class Copier {
     if (typeof value !== "object" || value === null) return null;
     if (this.#ancestors.has(value) || this.#ancestors.size >= MAX_DEPTH) return null;
     if (Object.getPrototypeOf(value) === Date.prototype) return ["date", String(Number(value))];
+    if (isError(value)) return this.#error(value);
+    if (this.#classes?.find(value) !== undefined) return this.#instance(name, value);
+    const scalar = scalarJsonOf(value);
+    if (scalar !== undefined) return this.#value(name, scalar);
     if (Array.isArray(value)) {
-      if (!value.every(isError) && !this.#isData(name, value)) return null;
+      // The items of a validation error are instances, which keep their message and type.
+      if (name !== "errors" && !value.every(isError) && !this.#isData(name, value)) return null;
       const elements = value.map((element) => this.#value("", element));
       return elements.every((element) => element !== null) ? ["array", elements] : null;
     }
-    return isError(value) ? this.#error(value) : this.#response(name, value);
+    return this.#response(name, value);
+  }
+
+  /** `fromJSON` needs all of the JSON, so an instance with a credential is lost whole. */
+  #instance(name: string, instance: object): ValueCopy | null {
+    const stored = serialize(instance, { maxBytes: this.#maxLength, classes: this.#classes });
+    if ("problem" in stored || hasCredential(name, stored.toJSON())) return null;
+    const copy = ["instance", stored.toJSON(), stored.types] as const;
+    return this.#take(JSON.stringify(copy).length) ? copy : null;
   }
 
   #error(error: Error): ValueCopy | null {
@@ -215,15 +236,18 @@ class Copier {
     const tag = Object.prototype.toString.call(object);
     if (tag === "[object Headers]") {
       const headers = fieldsOf(Object.fromEntries(object as Headers));
-      return ["headers", this.#object(object, headers, (header) => this.#keepsHeader(header))];
+      return ["headers", this.#object(object, headers, (header) => keepsHeader(header))];
     }
-    const isAllowed = (field: string): boolean =>
-      isHeaders(name) ? this.#keepsHeader(field) : RESPONSE_FIELD.test(field);
+    const isAllowed = (field: string): boolean => (isHeaders(name) ? keepsHeader(field) : RESPONSE_FIELD.test(field));
     const fields = fieldsOf(object);
     // `Response` has getters on its prototype.
     if (tag === "[object Response]") {
       const { status, statusText, ok, headers } = object as Response;
       fields.push(...fieldsOf({ status, statusText, ok, headers }));
+    }
+    for (const key of isPlain(object) ? [] : gettersOf(object)) {
+      if (!fields.some((field) => field.key === key))
+        fields.push({ key, value: undefined, isHidden: true, isAccessor: true });
     }
     // What is plain data apart from its credentials loses only those.
     const isAllAllowed = this.#isData(name, object);
@@ -232,12 +256,13 @@ class Copier {
     return ["object", isPlain(object) ? copy : { ...copy, unnamed: "any" }];
   }
 
-  #keepsHeader(name: string): boolean {
-    return RESPONSE_HEADER.test(name) || !SUSPECT_HEADER.test(name);
-  }
-
   #isData(name: string, value: unknown): boolean {
-    return lengthAsData(name, value, this.#maxLength, "none, beyond JSON") <= this.#maxLength;
+    const isCopied = (part: object): boolean =>
+      isError(part) ||
+      part instanceof Date ||
+      this.#classes?.find(part) !== undefined ||
+      scalarJsonOf(part) !== undefined;
+    return lengthAsData(name, value, this.#maxLength, isCopied) <= this.#maxLength;
   }
 
   #take(length: number): boolean {
@@ -245,6 +270,11 @@ class Copier {
     this.#freeLength -= length;
     return true;
   }
+}
+
+/** An object or an error lists such fields itself. */
+function hasInstance(copy: ValueCopy): boolean {
+  return copy[0] === "instance" || (copy[0] === "array" && copy[1].some(hasInstance));
 }
 
 /** Small values are copied first, because handlers mostly branch on codes. */
@@ -261,7 +291,12 @@ function fieldsOf(object: object): Field[] {
 }
 
 /** Adds the values of the getters of `owners`, which may need private fields. */
-function withGetters(error: object, owners: readonly object[], fields: readonly Field[]): Field[] {
+function withGetters(
+  error: object,
+  owners: readonly object[],
+  fields: readonly Field[],
+  classes: ClassRegistry | undefined,
+): Field[] {
   const all = new Map(fields.map((field) => [field.key, field]));
   const seen = new Set<Field["key"]>([...TEXTS, "code", "constructor"]);
   for (const { key, isAccessor, isHidden } of owners.flatMap(fieldsOf)) {
@@ -272,7 +307,13 @@ function withGetters(error: object, owners: readonly object[], fields: readonly 
       const value: unknown = Reflect.get(error, key);
       if (value instanceof Promise) value.catch(() => undefined);
       // Any other value may not survive, whereas a listed class can compute it again.
-      else if (all.has(key) || isError(value) || value === undefined || isData("", value)) {
+      else if (
+        all.has(key) ||
+        isError(value) ||
+        value === undefined ||
+        isData("", value) ||
+        classes?.find(Object(value))
+      ) {
         all.set(key, { key, value, isHidden, isAccessor: false });
       }
     } catch {
@@ -296,19 +337,18 @@ function errorFields(error: object, storedMessage: string): Field[] {
 /**
  * Returns about the length of a value as JSON, or more than `maxLength` if it is not plain data or holds a credential.
  * @param suspects the fields whose name is enough to make them a credential. An application's own data may use such names.
+ * A function stands for none, and accepts the objects beyond JSON that may be in the data.
  */
 function lengthAsData(
   name: string,
   value: unknown,
   maxLength: number,
-  suspects: "all" | "headers" | "none" | "none, beyond JSON",
+  suspects: "all" | "headers" | "none" | ((part: object) => boolean),
   depth = 0,
 ): number {
-  if (
-    suspects === "none, beyond JSON" &&
-    (typeof value === "bigint" || typeof value === "number" || value instanceof Date)
-  ) {
-    return String(value).length;
+  if (typeof suspects === "function") {
+    if (typeof value === "bigint" || typeof value === "number") return String(value).length;
+    if (typeof value === "object" && value !== null && suspects(value)) return 1;
   }
   if (typeof value === "string") {
     return value.length > maxLength || holdsCredential(name, value, suspects === "all")
@@ -319,6 +359,8 @@ function lengthAsData(
   if (typeof value !== "object" || maxLength < 0 || depth > MAX_DATA_DEPTH) return Number.POSITIVE_INFINITY;
   if (!isPlain(value) && !Array.isArray(value)) return Number.POSITIVE_INFINITY;
   if (isCredentialList(name, value)) return Number.POSITIVE_INFINITY;
+  // JSON would drop the getters that stand for what a step's result has lost.
+  if (typeof suspects !== "function" && lostPartsOf(value).length > 0) return Number.POSITIVE_INFINITY;
   if (suspects === "headers" && REQUEST_FIELD.test(name)) suspects = "all";
   let length = 2;
   for (const [key, field] of Object.entries(value)) {
@@ -332,20 +374,6 @@ function lengthAsData(
   return length;
 }
 
-function holdsCredential(name: string, text: string, isSuspect: boolean): boolean {
-  if (ECHOED_CREDENTIAL.test(name) || URL_WITH_PASSWORD.test(text)) return true;
-  const parameters = /^https?:\/\//i.test(text)
-    ? Array.from(text.matchAll(/[?&]([\w-]+)=/g), ([, each = ""]) => each)
-    : [];
-  return parameters.some((each) => API_KEY_PARAMETER.test(each) || (isSuspect && CREDENTIAL.test(each)));
-}
-
-/** Raw headers, and the login command of a Redis client, have their credentials in arrays. */
-function isCredentialList(name: string, value: object): boolean {
-  if (Array.isArray(value)) return isHeaders(name) && value.flat().some((each) => CREDENTIAL.test(String(each)));
-  return name === "command" && /^(auth|hello)$/i.test(String(Reflect.get(value, "name")));
-}
-
 function isData(name: string, value: unknown): boolean {
   return lengthAsData(name, value, MAX_DATA_LENGTH, "none") <= MAX_DATA_LENGTH;
 }
@@ -354,10 +382,6 @@ function dataOf(copy: ValueCopy): unknown {
   return copy[0] === "object"
     ? Object.fromEntries(copy[1].fields.map(([name, field]) => [name, dataOf(field)]))
     : copy[1];
-}
-
-function isHeaders(name: string): boolean {
-  return /headers$/i.test(name);
 }
 
 function isPlain(value: object): boolean {

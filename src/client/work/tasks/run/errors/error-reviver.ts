@@ -2,11 +2,14 @@
  * Recreates what a failed step threw. The copy reports when the handler reads a part that it has lost, because the handler
  * may then take another branch than it did with the original.
  */
-import { GrpcStatus, QuorateError } from "../../../../../errors.ts";
+import { GrpcStatus, QuorateError, shortenedErrors } from "../../../../../errors.ts";
+import type { ClassRegistry } from "../../../../../shared/arguments/classes.ts";
+import { isWithheld } from "../../../../../shared/arguments/error-filters.ts";
+import { typedValue } from "../../../../codec/serialize.ts";
+import { hasCode } from "../../../../context/operation-context.ts";
 import { CLASSES } from "../../format/steps/error-lineage.ts";
 import type { ErrorCopy, ObjectCopy, ValueCopy } from "../../format/steps/step-format.ts";
 import type { TaskError } from "../../format/task/task-error.ts";
-import { isWithheld } from "./error-copy.ts";
 
 /** What a handler has read, such as `error.response.config`. With `className`, it is the class of that object. */
 export interface LostPart {
@@ -57,14 +60,22 @@ export class Reviver {
   readonly #restoreClass: RestoreClass;
   readonly #report: (part: LostPart) => void;
   readonly #hasOriginal: boolean;
+  readonly #classes: ClassRegistry;
   #isPrinting = false;
 
-  constructor(restoreClass: RestoreClass, report: (part: LostPart) => void, hasOriginal: boolean) {
+  constructor(
+    restoreClass: RestoreClass,
+    report: (part: LostPart) => void,
+    hasOriginal: boolean,
+    classes: ClassRegistry,
+  ) {
+    this.#classes = classes;
     this.#restoreClass = restoreClass;
     this.#report = report;
     this.#hasOriginal = hasOriginal;
   }
 
+  /** @throws QuorateError `CLASS_NOT_REGISTERED` */
   error(
     path: string,
     { message, cause, errors, ...texts }: TaskError,
@@ -84,6 +95,7 @@ export class Reviver {
       );
     }
     for (const [name, value] of Object.entries(properties)) define(error, name, value, true);
+    if (details?.lost.includes("errors")) shortenedErrors.set(error, Reflect.get(error, "errors"));
     if (details !== undefined) this.#fill(path, error, details, { cause, errors }, original);
     const base: object = Object.getPrototypeOf(error);
     const isRestored = this.#restoreClass(error, copy, original);
@@ -102,24 +114,33 @@ export class Reviver {
   #fill(
     path: string,
     target: object,
-    { fields, lost }: ObjectCopy,
+    { fields, lost, withInstances = [] }: ObjectCopy,
     texts: Readonly<Record<string, unknown>> | null,
     original: unknown,
   ): void {
-    for (const [name, copy, kind] of fields) {
+    const missing = new Set(lost);
+    for (const [name, copy, kind] of [...fields, ...withInstances]) {
       const key = kind === "symbol" ? Symbol.for(name) : name;
-      const value = this.#value(`${path}.${name}`, copy, texts?.[name], partOf(original, key, copy));
-      define(target, key, value, kind !== "hidden");
+      try {
+        const value = this.#value(`${path}.${name}`, copy, texts?.[name], partOf(original, key, copy));
+        define(target, key, value, kind !== "hidden");
+        if (kind !== "symbol") missing.delete(name);
+      } catch (error) {
+        // `fromJSON` has failed, so the field stays lost.
+        if (!hasCode(error, "INVALID_VALUE")) throw error;
+      }
     }
-    for (const name of lost) {
+    for (const name of missing) {
       // Such as an own `toString`, without which the error could not even be printed.
       if (name in Object.prototype) continue;
-      // A message or a list of errors exists in a shortened form.
-      const shortened: unknown = Object.getOwnPropertyDescriptor(target, name)?.value;
+      // Every logger reads the message and the cause, which exist in a shortened form.
+      const shortened: unknown = name === "errors" ? undefined : Object.getOwnPropertyDescriptor(target, name)?.value;
+      if (name === "cause" && shortened !== undefined) this.#watchShortened(`${path}.cause`, shortened as Error);
+      const isProbed = texts === null ? name === "then" || name === "toJSON" : name !== "errors" && PROBED.has(name);
       // Serializing the copy must read no lost part. But handlers pass a response's body on, and must learn that it is incomplete.
       const isMissedInBody = isWithheld(name) && /\.(data|body)\b/.test(path) && !path.endsWith(".headers");
       defineGetter(target, name, texts === null && isMissedInBody, () => {
-        const isAbsent = shortened === undefined && !this.#isPrinting && !PROBED.has(name) && !isWithheld(name);
+        const isAbsent = shortened === undefined && !this.#isPrinting && !isProbed && !isWithheld(name);
         this.#report({ path: `${path}.${name}`, isCertain: true, isAbsent });
         return shortened;
       });
@@ -138,6 +159,8 @@ export class Reviver {
         return BigInt(copy[1]);
       case "date":
         return new Date(Number(copy[1]));
+      case "instance":
+        return typedValue(copy[1], copy[2], { classes: this.#classes, description: `the stored ${path}` });
       case "array":
         return copy[1].map((element, at) =>
           this.#value(`${path}[${at}]`, element, Object(texts)[at], partOf(original, at, element)),
@@ -171,6 +194,16 @@ export class Reviver {
       define(headers, method, watched, false);
     }
     return headers;
+  }
+
+  /** A cause that was lost has only its texts, so any other property may have had a value. */
+  #watchShortened(path: string, cause: Error): void {
+    const get = (prototype: object, key: string | symbol, receiver: unknown): unknown => {
+      if (typeof key === "string" && !(key in Error.prototype) && !PROBED.has(key))
+        this.#report({ path: `${path}.${key}`, isCertain: true, isAbsent: !this.#isPrinting && !isWithheld(key) });
+      return Reflect.get(prototype, key, receiver);
+    };
+    Object.setPrototypeOf(cause, new Proxy(Object.create(Error.prototype), { get }));
   }
 
   /** A getter or method of the class throws on the copy if it needs a private field. */
@@ -282,7 +315,18 @@ function inheritGetters(error: Error, names: readonly string[]): void {
   );
   if (getters.length === 0) return;
   for (const [name] of getters) Reflect.deleteProperty(error, name);
-  Object.setPrototypeOf(error, Object.create(Object.getPrototypeOf(error), Object.fromEntries(getters)));
+  const base: object = Object.getPrototypeOf(error);
+  const prototype: object = Object.create(base, Object.fromEntries(getters));
+  // Node reads `errors` when it prints an error.
+  if (shortenedErrors.has(error) && !(INSPECT in base)) {
+    const printable = (): object =>
+      Object.create(base, {
+        errors: { value: shortenedErrors.get(error) },
+        ...Object.getOwnPropertyDescriptors(error),
+      });
+    define(prototype, INSPECT, printable, false);
+  }
+  Object.setPrototypeOf(error, prototype);
 }
 
 function define(target: object, key: PropertyKey, value: unknown, enumerable: boolean): void {

@@ -11,7 +11,10 @@ export function newCall(
   promise: StepPromise<unknown>,
   round: number,
 ): Call {
-  const { decode = (value) => codec.revive(value, `the result of the step ${JSON.stringify(name)}`) } = actions;
+  const {
+    decode = (value, _, onLostRead) =>
+      codec.revive(value, `the result of the step ${JSON.stringify(name)}`, onLostRead),
+  } = actions;
   const { present, writesOnMessage, resetsAttempts, checkMessage, parsedOf } = actions;
   return {
     promise,

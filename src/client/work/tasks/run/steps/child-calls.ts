@@ -84,7 +84,8 @@ export function callChild(
       const checked = checkOptions(`task.${method}`, unchecked, CHILD);
       withDelay(`task.${method}`, checked, runner.parts.typeContext.store.clock.wallClock());
     },
-    decode: (stored) => type.typeContext.codec.read(stored, `the result of the call ${JSON.stringify(name)}`),
+    decode: (stored, _, onLostRead) =>
+      type.typeContext.codec.read(stored, `the result of the call ${JSON.stringify(name)}`, undefined, onLostRead),
     take: () => (input = type.typeContext.codec.takeInput(input, "task.call")),
     isSpawn: method === "spawn",
     start,

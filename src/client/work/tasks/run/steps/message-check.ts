@@ -46,9 +46,9 @@ export function messageActions(runner: MessageRunner, name: string, isRequest: b
   /** Null would look like the timeout. */
   const distinct = (output: unknown, { dueAt }: Step): unknown =>
     output === null && dueAt !== undefined && !isRequest ? undefined : output;
-  const decode: Actions["decode"] = async (stored, step) => {
+  const decode: Actions["decode"] = async (stored, step, onLostRead) => {
     const { parsed, message } = step;
-    const sent = (): unknown => codec.revive(stored, description);
+    const sent = (): unknown => codec.revive(stored, description, onLostRead);
     if (parsed === undefined) return await sent();
     const parseAgain = async (): Promise<unknown> => {
       if (passed !== undefined && passed.path === message?.path) return passed.output;

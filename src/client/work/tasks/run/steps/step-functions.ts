@@ -1,6 +1,7 @@
 /** Runs the functions of a handler's steps, and encodes what they return. */
 
 import type { QuorateError } from "../../../../../errors.ts";
+import { CLASSES } from "../../../../../shared/arguments/classes.ts";
 import { asContext } from "../../../../../shared/arguments/context.ts";
 import { type HandlerContext, runAsStep } from "../../../../context/guesses/acquisitions.ts";
 import { type GuessedCaller, guessCaller, type StepScope } from "../../../../context/guesses/step-scope.ts";
@@ -133,7 +134,11 @@ export class StepFunctions {
     };
     let notCommitted: (() => Promise<Error>) | null = null;
     let refusal: unknown;
-    const hooks = { [COMPLETE]: complete, [ON_NOT_READY]: (error: unknown) => (refusal = error) };
+    const hooks = {
+      [COMPLETE]: complete,
+      [CLASSES]: typeContext.codec.classes,
+      [ON_NOT_READY]: (error: unknown) => (refusal = error),
+    };
     try {
       const call = (): unknown => this.#call(step, scope, given, hooks);
       const result = await (tracer?.run(step, call) ?? call());

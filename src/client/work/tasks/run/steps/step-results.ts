@@ -332,9 +332,10 @@ export class StepResults {
     this.#onOutcome(call);
     // Many large errors must not use up the task's limit.
     const extent = this.#bytes < MAX_STEP_BYTES / 8 ? "large" : "full";
-    const failure = failureOf(thrown, extent, [this.#parts.typeContext.errors]);
+    const { errors, codec } = this.#parts.typeContext;
+    const failure = failureOf(thrown, extent, [errors], codec.classes);
     const plain = { ...started, ...failure, ...this.#finishTimes(started, call) };
-    const step = this.#parts.typeContext.codec.cipher.storeStep(plain);
+    const step = codec.cipher.storeStep(plain);
     return { ...step, finished: plain.finished };
   }
 
@@ -370,7 +371,7 @@ export class StepResults {
     if (step.state !== "failed") {
       let value: unknown;
       try {
-        value = await call.decode(valueOf({ value: this.#parts.log.wholeValue(step) }), step);
+        value = await call.decode(valueOf({ value: this.#parts.log.wholeValue(step) }), step, this.#onError);
       } catch (error) {
         if (!isMissingResult(error)) throw error;
         value = placeholderFor(error, () => this.#onError(error));

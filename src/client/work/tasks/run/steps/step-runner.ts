@@ -13,7 +13,7 @@ import { PATHS, type Step, type StepIdentity, stepName } from "../../format/step
 import type { StepKind } from "../../format/task/record.ts";
 import { isUnmarked } from "../../legacy/replay-options.ts";
 import { UnmarkedRun } from "../../legacy/unmarked-run.ts";
-import { isCipherError } from "../../store/task-cipher.ts";
+import { isUnreadable } from "../../store/task-cipher.ts";
 import { DeliveryWaits } from "../delivery-waits.ts";
 import { LostReads } from "../divergence/lost-reads.ts";
 import { PathGuard } from "../divergence/path-guard.ts";
@@ -309,7 +309,7 @@ export class StepRunner implements StepCalls {
         this.#match(kind, kind === "step" && method !== kind ? `${method}: ${name}` : name, actions, promise);
       } else this.pending.addUnstarted(promise);
     } catch (error) {
-      if (isCipherError(error)) this.onError(error);
+      if (isUnreadable(error)) this.onError(error);
       this.results.refuse(promise, error);
     }
     return promise;
@@ -620,7 +620,7 @@ export class StepRunner implements StepCalls {
     const refusesHandler = refusedCallOf(reason) !== undefined || hasCode(error, "RESULT_NOT_STORED");
     if (refusesHandler && this.containsRefusal?.(reason) === true) return;
     // After an unknown outcome it is not known where the task's message is, so only the claim may be changed.
-    const isCertain = isRefusal(error) || isCipherError(error) || hasCode(error, "MALFORMED", "RESULT_NOT_STORED");
+    const isCertain = isRefusal(error) || isUnreadable(error) || hasCode(error, "MALFORMED", "RESULT_NOT_STORED");
     if (isCertain || !(error instanceof QuorateError)) this.host.abort(reason);
     else void this.parts.onStoreError(reason);
   }

@@ -5,7 +5,9 @@
 
 import type { QuorateError } from "../../../../../errors.ts";
 import { invalidArgument } from "../../../../../shared/arguments/check.ts";
+import type { ClassRegistry } from "../../../../../shared/arguments/classes.ts";
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
+import type { OnLostRead } from "../../../../codec/type-note.ts";
 import type { CallerScope } from "../../../../context/guesses/caller-scope.ts";
 import { HoldScope } from "../../../../context/hold-scope.ts";
 import { byteStringOf, type Encoded } from "../../../../kv/codec.ts";
@@ -67,7 +69,7 @@ export interface OutcomeSink {
 /** What an attempt needs of its worker. */
 export interface AttemptParts extends Pick<StepHost, "isOutOfTime"> {
   readonly worker: TaskWorkerParts;
-  readonly dependencies: (task: ClaimedTask) => Promise<readonly TaskOutcome[]>;
+  readonly dependencies: (task: ClaimedTask, onLostRead: OnLostRead) => Promise<readonly TaskOutcome[]>;
   readonly cache?: RunCache<Attempt<unknown>>;
   /** Whether the worker is draining, paused or in an outage, and so keeps no waiting run. */
   readonly isHeldUp?: () => boolean;
@@ -368,10 +370,17 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
 
   #call(): unknown {
     const { typeContext, schema } = this.#parts.worker;
-    this.#saved.decode();
-    const input = typeContext.codec.revive(this.#input, "the input");
+    const onLostRead = (error: QuorateError): void => this.#refuse(error);
+    let input: unknown;
+    try {
+      this.#saved.decode(onLostRead);
+      input = typeContext.codec.revive(this.#input, "the input", onLostRead);
+    } catch (error) {
+      if (needsOtherCodec(error)) this.#refuse(error as QuorateError);
+      throw error;
+    }
     if (schema === undefined) return this.#callWith(input);
-    const inputOf = (): unknown => typeContext.codec.revive(this.#task.journal.input, "the input");
+    const inputOf = (): unknown => typeContext.codec.revive(this.#task.journal.input, "the input", onLostRead);
     const marker = this.#task.marker(PATHS.input);
     return parseOnce(typeContext, schema, { input, inputOf, marker }).then((parsed) => {
       if (this.reason !== null) throw this.reason;
@@ -379,6 +388,12 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
       this.#inputMarkerOf = parsed.markerOf;
       return this.#callWith(parsed.value);
     });
+  }
+
+  /** Ends the run because of a value that it cannot use. */
+  #refuse(error: QuorateError): void {
+    if (this.#steps === null) this.abort(error);
+    else this.#steps.onError(error);
   }
 
   #callWith(input: unknown): unknown {
@@ -411,6 +426,10 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   }
 
   // What the worker and the steps need.
+
+  get classes(): ClassRegistry {
+    return this.#parts.worker.typeContext.codec.classes;
+  }
 
   get timeoutMs(): number {
     const { runMs, heartbeatMs } = this.#parts.worker.limits;
@@ -602,7 +621,8 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
 
   // Keep these as field initializers. V8 allocates a function that is assigned to a property in the old generation, from
   // where it retains the finished task until a full garbage collection.
-  readonly dependencies = (): Promise<readonly TaskOutcome[]> => this.#tracked(this.#parts.dependencies(this.#task));
+  readonly dependencies = (): Promise<readonly TaskOutcome[]> =>
+    this.#tracked(this.#parts.dependencies(this.#task, (error) => this.#refuse(error)));
 
   readonly checkpoint = (state: State): Promise<void> => {
     this.heartbeat();

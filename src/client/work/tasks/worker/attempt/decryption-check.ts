@@ -5,6 +5,7 @@
 
 import type { QuorateError } from "../../../../../errors.ts";
 import { logOf } from "../../../../../shared/arguments/warning.ts";
+import type { WarningCode } from "../../../../../shared/arguments/warning-codes.ts";
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { hasCode } from "../../../../context/operation-context.ts";
 import type { Refusal } from "../../../../context/unavailable.ts";
@@ -20,6 +21,11 @@ import type { ClaimedTask } from "./claimed-task.ts";
 
 /** How long a task waits for a worker that can read it. */
 export const KEY_RECHECK_MS = 5_000;
+
+const WARNINGS: Readonly<Record<string, WarningCode>> = {
+  NOT_ENCRYPTED: "QUORATE_NOT_ENCRYPTED",
+  CLASS_NOT_REGISTERED: "QUORATE_CLASS_NOT_REGISTERED",
+};
 
 export function decryptionErrorOf(
   { codec, layout }: TaskTypeContext,
@@ -47,9 +53,9 @@ export function decryptionErrorOf(
   }
 }
 
-/** Whether a worker with other keys or options could read the value. */
+/** Whether a worker with other keys, classes or options could read the value. */
 export function needsOtherCodec(error: unknown): boolean {
-  return hasCode(error, "ENCRYPTION_KEY_MISSING", "NOT_ENCRYPTED");
+  return hasCode(error, "ENCRYPTION_KEY_MISSING", "NOT_ENCRYPTED", "CLASS_NOT_REGISTERED");
 }
 
 /**
@@ -81,7 +87,7 @@ export function refusalToRead({ type, store }: TaskTypeContext, id: string, { co
   const subject = `task ${JSON.stringify(type)}`;
   logOf(store.clock).warnOnce(
     `${subject}: the task ${JSON.stringify(id)} waits for another worker, without using an attempt, because ${message}`,
-    code === "NOT_ENCRYPTED" ? "QUORATE_NOT_ENCRYPTED" : "QUORATE_ENCRYPTION_KEY_MISSING",
+    WARNINGS[code] ?? "QUORATE_ENCRYPTION_KEY_MISSING",
     `${subject}: ${code === "NOT_ENCRYPTED" ? code : message.split(" cannot be read: ").at(-1)}`,
     { taskType: type, taskId: id },
   );

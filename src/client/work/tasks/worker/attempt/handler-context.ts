@@ -1,4 +1,5 @@
 /** The object that a task handler receives. The worker uses only the `Attempt` behind it, so a handler may change any member. */
+import { CLASSES, type ClassRegistry } from "../../../../../shared/arguments/classes.ts";
 import { asContext } from "../../../../../shared/arguments/context.ts";
 import { TASK_INFO, type TaskInfo } from "../../format/task/task-info.ts";
 import type { StepMethods } from "../../run/steps/step-methods.ts";
@@ -22,6 +23,7 @@ export function attemptOf(value: unknown): unknown {
 /** What a context forwards to. */
 interface Source<State> extends TaskContext<State>, Pick<RunningTask<State>, "continueWith"> {
   readonly methods: StepMethods;
+  readonly classes: ClassRegistry;
   /** Returns `fence`, and records that the handler has it. */
   takeFence(): bigint;
 }
@@ -79,6 +81,7 @@ class HandlerContext {
 
   readonly [RUN_ID]: string | undefined;
   readonly [TASK_INFO]: TaskInfo;
+  readonly [CLASSES]: ClassRegistry;
 
   constructor(source: Source<unknown>) {
     const { id, attempt, guard, dependencies, checkpoint, progress, heartbeat, effect } = source;
@@ -86,6 +89,7 @@ class HandlerContext {
     Object.defineProperty(this, "fence", FENCE);
     this[RUN_ID] = runIdOf(source);
     this[TASK_INFO] = source.info();
+    this[CLASSES] = source.classes;
     setAttempt(this, source);
   }
 }

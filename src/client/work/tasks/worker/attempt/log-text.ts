@@ -1,5 +1,5 @@
 /** Converts the arguments of `task.log()` to text. */
-import { isError } from "../../../../../errors.ts";
+import { innerErrorsOf, isError } from "../../../../../errors.ts";
 import { reasonOf } from "../../../../context/error-message.ts";
 
 const MAX_ERRORS = 12;
@@ -38,7 +38,7 @@ function withCauses(error: Error, describe: (value: unknown) => string): readonl
       if (isRepeated || !isError(value)) return;
       seen.add(value);
       visit("Caused by: ", () => value.cause);
-      const { errors } = value as Partial<AggregateError>;
+      const errors = innerErrorsOf(value);
       if (!Array.isArray(errors)) return;
       for (const [at, inner] of errors.slice(0, MAX_ERRORS).entries()) {
         visit(`Inner error ${at + 1} of ${errors.length}: `, () => inner);

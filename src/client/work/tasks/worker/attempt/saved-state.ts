@@ -3,6 +3,7 @@
 import type { QuorateError } from "../../../../../errors.ts";
 import { resultNotStored } from "../../../../../shared/arguments/result.ts";
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
+import type { OnLostRead } from "../../../../codec/type-note.ts";
 import { parseCheckpoint } from "../../format/task/format.ts";
 import { notStoredOf } from "../../format/task/large-value.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -42,13 +43,13 @@ export class SavedState<State> {
 
   /**
    * Decodes the checkpoint into `state`. Call it once, before the handler.
-   * @throws QuorateError `INVALID_VALUE`
+   * @throws QuorateError `INVALID_VALUE`, `CLASS_NOT_REGISTERED`
    */
-  decode(): void {
+  decode(onLostRead: OnLostRead): void {
     if (this.#loaded === null || notStoredOf(this.#loaded) !== null) return;
     const { keys, codec } = this.#typeContext;
     const stored = parseCheckpoint(keys.checkpoint(this.#attempt.id), this.#loaded);
-    [this.#state, this.#loaded] = [codec.revive(stored, "the checkpoint") as State | null, null];
+    [this.#state, this.#loaded] = [codec.revive(stored, "the checkpoint", onLostRead) as State | null, null];
   }
 
   get state(): State | null {

@@ -54,8 +54,8 @@ export class ReplayedTask extends ClaimedTask {
     const undecryptable = decryptionErrorOf(worker.typeContext, this, checkpoint);
     if (undecryptable !== null) throw undecryptable;
     const outcomes = JSON.parse(this.#history.dependencies) as readonly StoredOutcome[];
-    const dependencies: AttemptParts["dependencies"] = () =>
-      Promise.all(outcomes.map((each) => decodeOutcome(worker.typeContext, each)));
+    const dependencies: AttemptParts["dependencies"] = (_, onLostRead) =>
+      Promise.all(outcomes.map((each) => decodeOutcome(worker.typeContext, each, onLostRead)));
     return new Attempt({ worker, dependencies, isOutOfTime: () => false }, this, handler, checkpoint, () => 0);
   }
 }

@@ -1,0 +1,71 @@
+/**
+ * The properties that a value loses when it is stored: an instance's getters, and what an error's filters leave out. They
+ * are restored as getters that throw, because `undefined` would send a handler down the wrong branch.
+ */
+
+import { builtInPrototypeOf, tagOf } from "./describe.ts";
+
+/**
+ * Marks a step's placeholder. On an object that has lost only some properties, it holds their names. One symbol serves
+ * both, so that plain data needs one test. It is global, because a handler can load another copy of the package.
+ */
+export const NOT_STORED: unique symbol = Symbol.for("quorate.notStored");
+
+const NONE: readonly string[] = [];
+/** The runtime and Quorate look for these on any value. */
+const PROBED = ["then", "toJSON"];
+const inherited = new WeakMap<object, readonly string[]>();
+
+/** Returns the names of the properties that a value had already lost when it was read. */
+export function lostPartsOf(value: object): readonly string[] {
+  const names = (value as { readonly [NOT_STORED]?: readonly string[] })[NOT_STORED];
+  return names === undefined ? NONE : getterNames(value, names);
+}
+
+/** Makes each of `names` that `target` lacks a property that is not enumerable, and whose read calls `onRead`. */
+export function withLostParts<Target extends object>(
+  target: Target,
+  names: readonly string[],
+  onRead: (name: string) => unknown = () => undefined,
+): Target {
+  const lost = names.filter((name) => !(name in target));
+  for (const name of lost) {
+    const set = (value: unknown): void =>
+      void Object.defineProperty(target, name, { value, enumerable: true, writable: true, configurable: true });
+    Reflect.defineProperty(target, name, { get: () => onRead(name), set, configurable: true });
+  }
+  if (lost.length > 0)
+    Reflect.defineProperty(target, NOT_STORED, { value: [...lostPartsOf(target), ...lost], configurable: true });
+  return target;
+}
+
+/** Returns the names of the getters that an instance has from its classes, or hides from enumeration. It calls none. */
+export function gettersOf(instance: object): readonly string[] {
+  const ofClasses = inheritedGetters(Object.getPrototypeOf(instance));
+  if (Array.isArray(instance)) return ofClasses;
+  const own = Object.getOwnPropertyNames(instance);
+  if (own.length === Object.keys(instance).length) return ofClasses;
+  return [...ofClasses, ...getterNames(instance, own).filter((name) => !ofClasses.includes(name))];
+}
+
+function inheritedGetters(prototype: object | null): readonly string[] {
+  if (prototype === null || Object.getPrototypeOf(prototype) === null) return NONE;
+  let names = inherited.get(prototype);
+  if (names === undefined) {
+    const own = Object.getOwnPropertyNames(prototype);
+    const above = inheritedGetters(Object.getPrototypeOf(prototype)).filter((name) => !own.includes(name));
+    inherited.set(prototype, (names = [...getterNames(prototype, own), ...above]));
+  }
+  return names;
+}
+
+function getterNames(owner: object, names: readonly string[]): string[] {
+  return names.filter((name) => Object.getOwnPropertyDescriptor(owner, name)?.get && !PROBED.includes(name));
+}
+
+/** Returns those of `names` that the stored form of an object lacks when it is read. */
+export function missingIn(stored: object, names: readonly string[]): readonly string[] {
+  if (names.length === 0) return NONE;
+  const base = /^(Array|Map|Set|Date)$/.test(tagOf(stored)) ? builtInPrototypeOf(stored) : Object.prototype;
+  return names.filter((name) => !Object.prototype.propertyIsEnumerable.call(stored, name) && !(name in base));
+}
