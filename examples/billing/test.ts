@@ -1,18 +1,20 @@
 // `npm run example billing/test`: runs the handlers on a simulated clock, with the database and the provider in memory.
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
+import { Decimal } from "decimal.js";
 import { testCluster } from "quorate/testing";
 import type { Accounts } from "./app/database.ts";
 import { createHandlers } from "./app/handlers.ts";
 import type { Provider } from "./app/provider.ts";
-import { scheduleMonthlyRun, taskTypes } from "./app/tasks.ts";
+import { classes, scheduleMonthlyRun, taskTypes } from "./app/tasks.ts";
 
 /** Signs Ada up at `start`. The log has the provider's calls, each with its date. */
 async function signUp(t: TestContext, start: string, trialEnd: string) {
   const cluster = await testCluster({ members: 1, startDate: new Date(start) });
   t.after(() => cluster.close());
-  const q = await cluster.connect();
-  const ada = { id: "ada", email: "ada@example.com", cents: 4900n, trialEndsAt: new Date(trialEnd) };
+  const q = await cluster.connect({ classes });
+  const price = { cents: 4900n, discount: new Decimal("0.15") };
+  const ada = { id: "ada", email: "ada@example.com", ...price, trialEndsAt: new Date(trialEnd) };
 
   const log: string[] = [];
   const record = (line: string) => void log.push(`${new Date().toISOString().slice(5, 10)} ${line}`);
@@ -70,7 +72,7 @@ test("a customer is charged on the first of the month, and a cancellation refund
   await skipTo("2030-02-02");
   await handle.send("cancel");
   await skipTo("2030-02-02T01:00Z");
-  assert.deepEqual(log, ["02-01 charge 4900", "02-02 refund 4900 of renewal"]);
+  assert.deepEqual(log, ["02-01 charge 4165", "02-02 refund 4165 of renewal"]);
 });
 
 test("a paused schedule charges nothing, even after a restart and a resume", async (t) => {

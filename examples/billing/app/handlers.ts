@@ -45,6 +45,7 @@ export function createHandlers(q: Quorate, accounts: Accounts, provider: Provide
   /** Charges for each month, until the customer cancels or the card is declined. */
   async function renewals(customer: Customer, first: Payment, task: Subscription) {
     await task.step("activate", () => accounts.setStatus(customer.id, "active"));
+    const cents = customer.cents - BigInt(customer.discount.times(String(customer.cents)).toFixed(0));
     for (let latest = first; ; ) {
       const event = await task.race({
         renew: task.receive("renew"),
@@ -57,7 +58,7 @@ export function createHandlers(q: Quorate, accounts: Accounts, provider: Provide
         continue;
       }
       const payment = await task.step(`charge ${event.value}`, async (step) => {
-        const charged = await provider.charge(customer.id, customer.cents, step);
+        const charged = await provider.charge(customer.id, cents, step);
         if (charged !== null) await accounts.addPayment(customer.id, charged);
         return charged;
       });

@@ -1,11 +1,27 @@
 /** The task types, which the web server and the workers share. */
-import type { Quorate } from "quorate";
+import { Decimal } from "decimal.js";
+import type { Classes, Quorate } from "quorate";
 import { z } from "zod";
+
+/** Every client gets these, so that a `Decimal` is stored as its string and arrives as a `Decimal`. */
+export const classes: Classes = { Decimal: { class: Decimal, fromJSON: (json: string) => new Decimal(json) } };
+
+declare module "quorate" {
+  interface StoredClasses {
+    Decimal: Decimal;
+  }
+}
 
 const id = z.string().regex(/^[\w-]{1,64}$/);
 const cents = z.bigint().positive().max(100_000_000n);
 
-export const Customer = z.object({ id, email: z.email(), cents, trialEndsAt: z.date() });
+export const Customer = z.object({
+  id,
+  email: z.email(),
+  cents,
+  discount: z.instanceof(Decimal),
+  trialEndsAt: z.date(),
+});
 export type Customer = z.infer<typeof Customer>;
 
 export const Payment = z.object({ id, cents });

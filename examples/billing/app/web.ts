@@ -1,6 +1,7 @@
 /** The HTTP API. A row and its task or message are written in one transaction, so neither exists without the other. */
 import { createServer, type IncomingMessage } from "node:http";
 import { text } from "node:stream/consumers";
+import { Decimal } from "decimal.js";
 import { eq, sql } from "drizzle-orm";
 import { createDashboard } from "quorate/dashboard";
 import { fromDrizzle, type PostgresQuorate } from "quorate/postgres";
@@ -15,7 +16,13 @@ const trialEndsAt = z.coerce
   .min(new Date(0))
   .refine((date) => date < addDays(new Date(), 366), "A trial lasts at most a year")
   .default(() => addDays(new Date(), 14));
-const Signup = Customer.extend({ cents, trialEndsAt });
+/** The share that renewals cost less, such as `0.15`. */
+const discount = z
+  .string()
+  .regex(/^0(\.\d{1,4})?$/)
+  .default("0")
+  .transform((text) => new Decimal(text));
+const Signup = Customer.extend({ cents, discount, trialEndsAt });
 const Webhook = Payment.extend({ cents, customer: id });
 
 export function createWeb(q: PostgresQuorate, db: Database) {

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { connect } from "quorate/postgres";
 import { type Demo, root } from "../../methods/support/demo.ts";
 import { MIGRATION, openDatabase } from "../app/database.ts";
-import { scheduleMonthlyRun } from "../app/tasks.ts";
+import { classes, scheduleMonthlyRun } from "../app/tasks.ts";
 import { createWeb } from "../app/web.ts";
 import { createProvider } from "./provider.ts";
 
@@ -14,7 +14,7 @@ export async function startSystem(demo: Demo, url: string, performed: (line: str
   const db = openDatabase(url);
   demo.defer(() => db.$client.end());
   await db.execute(MIGRATION);
-  const q = await connect(url);
+  const q = await connect(url, { classes });
   demo.defer(() => q.close());
   await scheduleMonthlyRun(q);
 
