@@ -7,10 +7,17 @@ import { decodeJson } from "../client/kv/codec.ts";
 import { malformed } from "../client/kv/errors.ts";
 import { isCiphertext } from "../client/work/encryption/message-encryption.ts";
 import { fingerprintsIn } from "../client/work/encryption/secrets/headers.ts";
+import type { AddCursor } from "../client/work/tasks/format/steps/added-items.ts";
 import { isRequest } from "../client/work/tasks/format/steps/request-format.ts";
 import { decodePage, JOURNAL } from "../client/work/tasks/format/steps/rewind-format.ts";
 import { unpackArchive } from "../client/work/tasks/format/steps/step-archive.ts";
-import { decodeItem, OWN_RESULTS, PATHS, type Step } from "../client/work/tasks/format/steps/step-format.ts";
+import {
+  decodeItem,
+  idempotencyKey,
+  OWN_RESULTS,
+  PATHS,
+  type Step,
+} from "../client/work/tasks/format/steps/step-format.ts";
 import { decodeHistory, decodeRecord, parseCheckpoint } from "../client/work/tasks/format/task/format.ts";
 import { decodeCopy, sourceType } from "../client/work/tasks/format/task/outcome-copy.ts";
 import type { History, Job } from "../client/work/tasks/format/task/record.ts";
@@ -33,7 +40,7 @@ const LAYOUTS = {
   task: {
     messages: /^[mkdxjvl]\//,
     metadata:
-      /^(?:t$|activity$|archive\/[^/]+\/late$|(?:[acefgioqsuw]|debounce|results-used|secrets|started|unique|worker)\/)/,
+      /^(?:t$|activity$|archive\/[^/]+\/late$|(?:[acefgioqsuw]|debounce|groups|members|results-used|secrets|started|unique|worker)\/)/,
   },
   queue: { messages: /^[mkdx]\//, metadata: /^(?:t$|(?:[acfgiosuw]|debounce|secrets|worker)\/)/ },
   topic: { messages: /^(?:l|g\/[^/]+\/[xj])\//, metadata: /^(?:t$|format$|(?:[gkopwyz]|format|secrets)\/)/ },
@@ -178,6 +185,9 @@ export class PlainValues {
     if (path === PATHS.input || path.startsWith("p/")) return plainJson(stored);
     if (/^(?:[sx~]|in\/[mc])\//.test(path) || (path.startsWith(PATHS.messageIds) && isRequest(stored))) {
       const item = decodeItem<Step>(path, stored);
+      // The counts of a group arrive like the outcome of a child of the task's own type.
+      if (item.awaitsGroup)
+        this.#addToChild({ id: idempotencyKey(item), type: this.location.slice("task/".length) }, 0, "");
       const child = path.startsWith(PATHS.outcomes) ? { id: PATHS.childOf(path) } : item.child;
       return child === undefined ? plainJson(item.value) : this.#addToChild(child, plainJson(item.value), stored);
     }
@@ -188,8 +198,17 @@ export class PlainValues {
         0,
       );
     }
+    if (path.startsWith(PATHS.adds)) return this.#addToMembers(path, stored);
     if (STEP_METADATA.test(path)) return 0;
     throw malformed(path);
+  }
+
+  /** The list of an `add` counts as one value of its members' type. Its first input shows the form. */
+  #addToMembers(path: ByteString, stored: ByteString): 0 {
+    const [id = "", chunk] = path.slice(PATHS.adds.length).split("/");
+    if (chunk === undefined) return this.#addToChild({ id, type: (decodeJson(path, stored) as AddCursor).type }, 0, "");
+    const isPlain = chunk === "0000" && !stored.startsWith('{"$quorate.text":"quorate.enc:', stored.indexOf("\n") + 1);
+    return this.#addToChild({ id }, Number(isPlain), stored);
   }
 
   /** The outcome of a dependency counts for its own type, as a child's does. */

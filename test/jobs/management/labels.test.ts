@@ -160,6 +160,34 @@ test("a search reads about as many keys as it finds, in whatever order the label
   }
 });
 
+test("a search for unfinished tasks reads no record of a finished one, and finds one that was retried", async () => {
+  const { run, world, q, store, start } = labelled();
+  const type = start("t", (fails, task) => (fails ? assert.fail("no") : task.receive("never")), { attempts: 1 });
+  await run(type.submit(false, { id: "finished", labels: ann }));
+  await run(type.handle("finished").cancel());
+  await run(type.submit(false, { id: "open", labels: ann }));
+  const idle = q.tasks.type("idle");
+  const failed = await run(type.submit(true, { labels: bob }));
+  await run(idle.submit(0, { id: "retried", after: [failed], labels: ann }));
+  const worker = idle.work(ignore).on("failed", ignore);
+  await world.advance(1_000);
+  await run(worker.drain());
+  assert.equal(await run(idle.retryFailed()), 1);
+  let reads = "";
+  const txn = store.txn.bind(store);
+  store.txn = (request, options) => {
+    reads += request.success.map((op) => op.request.key).join();
+    return txn(request, options);
+  };
+  const filter = { labels: ann, state: UNFINISHED };
+  assert.equal(await run(q.tasks.count(filter)), 2);
+  for (const order of [{}, { order: "newest" }])
+    assert.equal((await run(type.page({ ...filter, state: "waiting", ...order }))).tasks.length, 1);
+  assert.equal(await run(q.tasks.cancelAll(filter)), 2);
+  assert.match(reads, /\/t\/open/);
+  assert.doesNotMatch(reads, /\/t\/finished/);
+});
+
 test("pages by label have each task once, in both orders and with other conditions", async () => {
   const { world, run, start } = labelled();
   const type = start("t", (at) => assert.ok(at % 2), { attempts: 1 });

@@ -198,3 +198,45 @@ test("a retry and a rewind refuse to repeat an add, but repeat later steps", asy
   assert.deepEqual(await run(task.result()), counts({ done: 3 }));
   assert.deepEqual(sorted(started), [0, 1, 1, 2]);
 });
+
+test("the largest list fits in the store's transactions, although its last members have a key each", async () => {
+  const keyed = upTo(48).map((at) => ({ input: at, key: `k${at}` }));
+  const parent = (_, task, rows) => rows.add("page", () => [{ input: "x".repeat(14_500_000) }, ...keyed]);
+  const { run, startParent, imports } = setUp(parent, { rowOptions: { perKey: { concurrency: 1 } } });
+  startParent();
+  assert.equal(await run(imports.run(null)), 49);
+});
+
+test("the first members of concurrent parents share transactions", async () => {
+  const { run, world, connect, imports, row } = setUp();
+  await run(imports.submitAll(upTo(16).map((input) => ({ input }))));
+  const client = connect();
+  let requests = 0;
+  onWrite(client.store, (writes) => void (requests += Number(puts(writes, /\/\/groups\//))));
+  const handler = (_, task) => task.group("rows", client.row).add("page", () => itemsOf(0, 2));
+  client.imports.work(handler, { concurrency: 16 });
+  await world.advance(1_000);
+  assert.equal(await run(row.count()), 32);
+  assert.ok(requests <= 8, `${requests} requests`);
+});
+
+test("a retry does not replace an expired child that has added some of its members", async () => {
+  const { run, world, q, startParent, startRows, imports, started } = setUp(undefined, {
+    parentOptions: { deadlineMs: 1_000, keepMs: 5_000 },
+  });
+  const { store } = startParent();
+  let batches = 0;
+  onWrite(store, (writes) =>
+    puts(writes, /\/\/groups\//) && batches++ === 0
+      ? new Promise((resolve) => store.clock.after(2_000, resolve))
+      : undefined,
+  );
+  startRows();
+  const outer = q.tasks.type("outer");
+  outer.work((_, task) => task.call("import", imports, { size: 300 })).on("failed", () => undefined);
+  const task = await run(outer.submit(null));
+  await assert.rejects(run(task.result()), { code: "TASK_FAILED" });
+  await world.advance(120_000);
+  assert.ok(started.length > 0 && started.length < 300);
+  await assert.rejects(run(task.retry()), { code: "FAILED_PRECONDITION" });
+});

@@ -130,3 +130,22 @@ test("a cancellation by label takes the parent before its members, so that it do
   assert.deepEqual([(await run(task.status())).state, hasContinued], ["cancelled", false]);
   assert.deepEqual(await run(task.group("first").counts()), counts({ cancelled: 3 }));
 });
+
+test("a new worker starts no member until it has listed the stopped groups", async () => {
+  const { run, world, connect, startParent, startRows, submit, started, countsOf } = setUp();
+  startParent();
+  const task = await submit({ size: 20 });
+  await run(task.cancel());
+  const other = await submit({ size: 1 });
+  const client = connect();
+  const { store } = client;
+  const range = store.range.bind(store);
+  store.range = async (request, options) => {
+    if (request.key === "task/row//g/") await new Promise((resolve) => store.clock.after(500, resolve));
+    return await range(request, options);
+  };
+  startRows({ client });
+  await world.advance(2_000);
+  assert.deepEqual([started, await countsOf(task)], [[0], counts({ cancelled: 20 })]);
+  assert.deepEqual(await run(other.result()), counts({ done: 1 }));
+});

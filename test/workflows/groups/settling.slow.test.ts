@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deleteOp, putOp } from "../../../src/client/kv/requests.ts";
-import { setFull, storedUnder } from "../store-faults.ts";
+import { onWrite, setFull, storedUnder } from "../store-faults.ts";
 import { counts, importRows, itemsOf, setUp } from "./fixture.ts";
 
 test("the ends of members do not replay their parent, and a failure does not fail it", async () => {
@@ -213,4 +213,29 @@ test("a caller that waits for the parent is told that the members have no worker
   await world.advance(30_000);
   const messages = emitWarning.mock.calls.map(({ arguments: [warning] }) => String(warning));
   assert.match(messages.join("\n"), /which needs task "group:.*" of type "row".*no worker/);
+});
+
+test("a parent that races settled() with a timer writes each wait once", async () => {
+  const parent = async (_, task, rows) => {
+    await rows.add("page", () => itemsOf(0, 1, { delayMs: 450_000 }));
+    for (;;) {
+      const { winner, value } = await task.race({ settled: rows.settled(), tick: task.sleep("tick", 100_000) });
+      if (winner === "settled") return value;
+    }
+  };
+  const { run, world, connect, startParent, startRows, imports, parentRuns } = setUp(parent);
+  let waits = 0;
+  const task = await run(imports.submit(null));
+  startRows();
+  // A new worker must replay the handler.
+  for (const client of Array.from({ length: 5 }, connect)) {
+    const { store, worker } = startParent(client);
+    onWrite(store, (writes) => {
+      waits += writes.filter(({ type, key }) => type === "put" && key.includes("//g/y/")).length;
+    });
+    await world.advance(101_000);
+    await run(worker.drain());
+  }
+  assert.deepEqual([(await run(task.status())).result, waits], [counts({ done: 1 }), 5]);
+  assert.ok(parentRuns.count >= 5);
 });

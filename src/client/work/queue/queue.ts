@@ -65,6 +65,7 @@ import { QUEUE, type QueueOptions } from "./queue-options.ts";
 import type { QueueServices, QueueState } from "./queue-state.ts";
 import type { BulkMessage } from "./send/bulk-send.ts";
 import { sendDebounced } from "./send/debounced-send.ts";
+import type { JointOps } from "./send/joint-send.ts";
 import { Sender, type Sent } from "./send/sender.ts";
 import { Layout } from "./store/layout.ts";
 import type { ExtraOps, MessageLocation, StagedExtras } from "./store/new-message.ts";
@@ -330,7 +331,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   }
 
   /** @internal See `Sender.sendTogether`. */
-  sendTogether(messages: Iterable<BulkMessage>, extraOps: (count: number) => ExtraOps): Promise<number> {
+  sendTogether(messages: Iterable<BulkMessage>, extraOps: JointOps): Promise<number> {
     return this.#sender.sendTogether(messages, extraOps);
   }
 

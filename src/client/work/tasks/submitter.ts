@@ -16,6 +16,7 @@ import type { Destination } from "../../telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../telemetry/tracing.ts";
 import type { Queue } from "../queue/queue.ts";
 import type { BulkMessage } from "../queue/send/bulk-send.ts";
+import type { JointOps } from "../queue/send/joint-send.ts";
 import type { Claim } from "../queue/store/claim.ts";
 import type { ExtraOps, MessageLocation } from "../queue/store/new-message.ts";
 import type { OwnerSendOptions } from "../queue/store/send-options.ts";
@@ -164,7 +165,7 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
   }
 
   /** See `ChildType`. Like children, these tasks ignore `maxLength`. */
-  async submitTogether(tasks: readonly JointTask[], extraOps: (count: number) => ExtraOps): Promise<number> {
+  async submitTogether(tasks: readonly JointTask[], extraOps: JointOps): Promise<number> {
     const typeContext = this.#typeContext;
     await typeContext.settings.markEncrypted(typeContext.codec.cipher.encryption);
     const count = await this.#queue.sendTogether(this.#messagesOf(tasks), extraOps);

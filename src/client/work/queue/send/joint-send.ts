@@ -2,6 +2,7 @@
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { BatchedWrite } from "../../../session/txn-batcher.ts";
 import { footprintOf } from "../../../session/write-footprint.ts";
+import type { ExtraOps } from "../store/new-message.ts";
 
 /** The messages are in nested transactions, of which only the largest counts toward `MAX_OPS_PER_WRITE`. */
 const MAX_PARTS = 12;
@@ -9,6 +10,9 @@ const OPS_PER_PART = 32;
 /** A transaction also needs an operation for each of these. */
 const MAX_WAKE_KEYS = 48;
 const MAX_BYTES = 700_000;
+
+/** Returns the conditions and further operations of a write that has `count` messages. */
+export type JointOps = (count: number) => Pick<ExtraOps, "compare" | "success"> & Pick<BatchedWrite, "wakeKeys">;
 
 export class JointSend {
   /** The number of messages. */

@@ -41,7 +41,7 @@ import {
 import { checkedPriority, type OwnerSendOptions, type SendOptions, waitsForCapacity } from "../store/send-options.ts";
 import { areSmall, type BulkMessage, bulkWriteOf } from "./bulk-send.ts";
 import { Capacity } from "./capacity.ts";
-import { JointSend } from "./joint-send.ts";
+import { type JointOps, JointSend } from "./joint-send.ts";
 import type { SendState, Writer } from "./send-state.ts";
 
 /** The result of sending a message. */
@@ -167,7 +167,7 @@ export class Sender {
    * Sends as many of the first messages as fit in one atomic write, whatever `maxLength` is. They have no comparisons of
    * their own. Returns their number, or 0 if a comparison of `extraOps` failed.
    */
-  async sendTogether(messages: Iterable<BulkMessage>, extraOps: (count: number) => ExtraOps): Promise<number> {
+  async sendTogether(messages: Iterable<BulkMessage>, extraOps: JointOps): Promise<number> {
     const { store } = this.#sessions;
     using ctx = clusterContext(store);
     const joint = new JointSend();
@@ -177,9 +177,10 @@ export class Sender {
       if (isChunked(message.payload) || !joint.add(this.#bulkWriteOf(message, store.clock.wallClock()))) break;
       isPlaintext ||= message.options.isPlaintext;
     }
-    const { compare = [], success } = extraOps(joint.count);
+    const { compare = [], success, wakeKeys = [] } = extraOps(joint.count);
     const request = { compare, success: [...joint.operations, ...success], failure: [] };
-    const write = { request, wakeKeys: joint.wakeKeys, guard: isPlaintext ? this.#plaintextGuard : undefined };
+    const guard = isPlaintext ? this.#plaintextGuard : undefined;
+    const write = { request, wakeKeys: [...joint.wakeKeys, ...wakeKeys], guard };
     this.#writer.sending += 1;
     try {
       const batcher = this.#batcherFor(await this.#sessionFor(isPlaintext, ctx));
@@ -190,10 +191,11 @@ export class Sender {
     }
   }
 
-  async #sendAlone(message: BulkMessage, { compare = [], success }: ExtraOps, ctx: OperationContext): Promise<number> {
+  async #sendAlone(message: BulkMessage, extra: ReturnType<JointOps>, ctx: OperationContext): Promise<number> {
+    const { compare = [], success, wakeKeys = [] } = extra;
     const extraOps = (location: MessageLocation): ExtraOps => {
       const own = message.extraOps(location);
-      return { ...own, compare, success: [...own.success, ...success] };
+      return { ...own, compare, success: [...own.success, ...success, ...wakeKeys.map((key) => putOp(key, ""))] };
     };
     return (await this.send(message.payload, message.options, ctx, extraOps, true)).duplicate ? 0 : 1;
   }

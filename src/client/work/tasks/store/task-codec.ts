@@ -254,6 +254,11 @@ export class TaskCodec {
     return this.encodeNotStored(encoded);
   }
 
+  /** Encodes the JSON result of a step that Quorate computes. The type's codec need only know the application's values. */
+  encodeBuiltIn(value: number | object): ByteString {
+    return encodeJson(this.#encrypt(new Serialized(JSON.stringify(value))));
+  }
+
   /** Returns the value of a step whose result was not stored. */
   encodeNotStored({ problem }: NotStored): ByteString {
     return encodeJson(this.#encrypt(new Serialized(JSON.stringify({ notStored: problem }), [0, codeOf("notStored")])));

@@ -68,6 +68,7 @@ function servicesOf(parts: TaskWorkerParts, host: ServiceHost, watch: ControlWat
     host.resumer,
     new GroupWaits(typeContext, fleet),
     new GroupSweeper(typeContext, fleet),
+    host.runner.stoppedGroups,
     runnerNotices(typeContext, host.runner),
     overrides,
     limiter,
@@ -95,7 +96,6 @@ function runnerNotices({ keys }: TaskTypeContext, runner: TaskRunner): Service {
     section: "notices",
     onEvent(signal, kv, exists): void {
       if (signal.type === "notice" && exists) runner.onNotice(signal.id, kv.key === keys.interruption(signal.id));
-      if (signal.type === "groupStop") runner.stoppedGroups[exists ? "add" : "delete"](signal.group);
       if (signal.type !== "cancellation") return;
       if (exists) cancelled.add(signal.id);
       else cancelled.delete(signal.id);
@@ -104,7 +104,6 @@ function runnerNotices({ keys }: TaskTypeContext, runner: TaskRunner): Service {
     reset(): void {
       for (const id of cancelled) runner.onCancellation(id, null);
       cancelled.clear();
-      runner.stoppedGroups.clear();
     },
   };
 }

@@ -20,7 +20,6 @@ import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { MAX_PAYLOAD_BYTES } from "../../storage/chunks.ts";
 import { deadlinePassed, taskFailed, taskTimeout } from "../format/errors.ts";
 import { cancels, encodeJob } from "../format/task/format.ts";
-import { memberOf } from "../format/task/group-format.ts";
 import { checkSize, type Job } from "../format/task/record.ts";
 import type { StartLimiter } from "../limits/start-limiter.ts";
 import { isCached } from "../run/state.ts";
@@ -35,6 +34,7 @@ import type { Resumer } from "./services/resumer.ts";
 import { RunCache } from "./shared/run-cache.ts";
 import { IdleHandlers } from "./shared/stalls.ts";
 import { StartTimes } from "./shared/start-times.ts";
+import { StoppedGroups } from "./shared/stopped-groups.ts";
 import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import type { TaskSettler } from "./task-settler.ts";
 import type { UnavailableRuns } from "./unavailable-runs.ts";
@@ -75,8 +75,7 @@ export class TaskRunner {
   readonly #running = new PendingMap<Attempt<unknown>, string>();
   /** The values of the cancellation requests, by task ID. */
   readonly #cancellations = new Map<string, string>();
-  /** The IDs of the groups whose members must not start. */
-  readonly stoppedGroups: Set<string> = new Set();
+  readonly stoppedGroups: StoppedGroups = new StoppedGroups();
   /** The latest starts that `MAX_SINGLE_STARTS` limits, oldest first. */
   readonly #singleStarts: Promise<unknown>[] = [];
   #drain = { endsAt: Number.POSITIVE_INFINITY, timeoutMs: 0 };
@@ -128,7 +127,7 @@ export class TaskRunner {
     const { value, messageId } = task.delivery;
     if (task.isCancelled || cancels(this.#cancellations.get(value.id), messageId)) return true;
     // Cleanup steps can take several runs, so they need the member's own request, which follows.
-    return this.stoppedGroups.size > 0 && !task.hasCleanups && this.stoppedGroups.has(memberOf(value.id)?.group ?? "");
+    return this.stoppedGroups.hasMember(value.id) && !task.hasCleanups;
   }
 
   /** See `ActiveConsumer`. */
@@ -175,6 +174,8 @@ export class TaskRunner {
       const loading = cached === undefined ? task.load() : undefined;
       const checkpoint = loading === undefined ? null : await loading;
       if (task.hasCompletions && (await this.#settler.completeIfCommitted(task))) return;
+      const listing = this.stoppedGroups.untilKnown(id);
+      if (listing !== undefined) await listing;
       task.isCancelled = this.#isCancelled(task);
       task.isCleaningUp = task.hasCleanups && task.isCancelled;
       const obstacle = this.#obstacleOf(task, isLate);

@@ -3,7 +3,7 @@
  *
  *     k/children/<type>/<group>   the task has this group; like all markers of children, it outlasts a continuation
  *     w/add/<step>                the cursor of an `add` whose items are stored; it stays when all are submitted
- *     w/add/<step>/<number>       a chunk of those items, until all are submitted
+ *     w/add/<step>/<number>       a chunk of those items, until the step is stored
  */
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../../kv/codec.ts";
@@ -15,6 +15,8 @@ import { packItem, unpackArchive } from "./step-archive.ts";
 import { PATHS, type StepIdentity } from "./step-format.ts";
 
 export interface AddCursor {
+  /** The type of the members, whose codec has encoded the inputs. */
+  readonly type: string;
   /** The number of items, and of those that are submitted. */
   readonly count: number;
   readonly submitted: number;
@@ -31,7 +33,7 @@ export interface AddedItem<Options> {
 }
 
 export function cursorPathOf(step: StepIdentity): ByteString {
-  return `w/add/${PATHS.step(step).slice(PATHS.steps.length)}`;
+  return PATHS.adds + PATHS.step(step).slice(PATHS.steps.length);
 }
 
 export function itemPathsOf(step: StepIdentity, chunks: number): ByteString[] {

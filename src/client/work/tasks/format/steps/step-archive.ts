@@ -34,7 +34,7 @@ export interface LateMessages {
 export interface ArchiveWrites {
   /** For `History.stepBytes`. */
   readonly stepBytes: number | undefined;
-  /** Whether a failed task has finished a step or submitted a child. */
+  /** Whether a failed task has finished a step, or submitted a child or members. */
   readonly hasWorked?: boolean;
   /** Must be written before `commit`, each in its own request. */
   readonly chunks: readonly RequestOp[];
@@ -88,7 +88,7 @@ export function archiveWrites(
 }
 
 function hasWorked(data: StepData): boolean {
-  if ([...data.keys()].some((path) => path.startsWith(PATHS.completions))) return true;
+  if ([...data.keys()].some((path) => path.startsWith(PATHS.completions) || path.startsWith(PATHS.adds))) return true;
   const steps = stepsIn(data, { skipsDamaged: true });
   return steps.some(({ kind, state, child }) => child !== undefined || (kind === "step" && state === "done"));
 }

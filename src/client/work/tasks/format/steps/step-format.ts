@@ -104,6 +104,8 @@ export const PATHS = {
     `${PATHS.allChildren}${encodeURIComponent(type)}/${encodeURIComponent(run)}`,
   patch: (name: string): ByteString => `k/patch/${encodeURIComponent(name)}`,
   hasStep: (name: string): ByteString => `w/has-step/${encodeURIComponent(name)}`,
+  /** See `added-items.ts`. */
+  adds: "w/add/",
   /** The last position of the last run that has thrown, if a step has `handlerCalls`. */
   thrownAt: "w/thrown-at",
   /** The position of the last result before the first suspension after a failure. */

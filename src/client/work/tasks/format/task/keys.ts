@@ -266,7 +266,10 @@ export class TaskKeys {
   }
   /** A `GroupWait`. It is under the type of the parent. */
   groupWait(group: string, stepKey: string): ByteString {
-    return `${this.groupWaits}${encodeId(group)}/${encodeId(stepKey)}`;
+    return this.waitsFor(group) + encodeId(stepKey);
+  }
+  waitsFor(group: string): ByteString {
+    return `${this.groupWaits}${encodeId(group)}/`;
   }
   get groupWaits(): ByteString {
     return `${this.signals}y/`;

@@ -4,6 +4,7 @@ import type { RequestOp } from "../../../../../shared/wire/kv.ts";
 import { hasCode, OperationContext } from "../../../../context/operation-context.ts";
 import { rangeRequest } from "../../../../kv/requests.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
+import type { JointOps } from "../../../queue/send/joint-send.ts";
 import type { ExtraOps } from "../../../queue/store/new-message.ts";
 import { warnIfRefused } from "../../admin/repair/retried-children.ts";
 import { retryTask } from "../../admin/repair/retry.ts";
@@ -41,7 +42,7 @@ export interface ChildType {
    * Submits as many of the first tasks as fit in one transaction, and returns their number, or 0 if a comparison failed.
    * Their IDs must be unused.
    */
-  submitTogether(tasks: readonly JointTask[], extraOps: (count: number) => ExtraOps): Promise<number>;
+  submitTogether(tasks: readonly JointTask[], extraOps: JointOps): Promise<number>;
 }
 
 export interface JointTask {

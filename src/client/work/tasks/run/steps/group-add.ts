@@ -8,7 +8,7 @@
  * Every write is under the parent's claim. A run that finds the cursor continues there, and does not call the function.
  */
 import { invalidArgument } from "../../../../../shared/arguments/check.ts";
-import type { ByteString, RequestOp } from "../../../../../shared/wire/kv.ts";
+import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../../kv/codec.ts";
 import { malformed } from "../../../../kv/errors.ts";
 import { putOp, rangeRequest } from "../../../../kv/requests.ts";
@@ -35,14 +35,19 @@ export function readCursor(log: StepLog, step: Step): AddCursor | undefined {
 export async function storeItems(
   log: StepLog,
   step: Step,
-  { count, packed }: PackedItems,
+  { type, count, packed }: PackedItems,
   effects: Step["effects"],
 ): Promise<AddCursor> {
-  const cursor = { count, submitted: 0, chunks: Math.ceil(packed.length / CHUNK_BYTES), effects };
+  const cursor = { type, count, submitted: 0, chunks: Math.ceil(packed.length / CHUNK_BYTES), effects };
   const chunkAt = (at: number): ByteString => packed.slice(at * CHUNK_BYTES, (at + 1) * CHUNK_BYTES);
   log.putAhead(itemPathsOf(step, cursor.chunks).map((path, at) => new Map([[path, chunkAt(at)]])));
   await log.write({ step: { ...step, state: "reset" }, writes: new Map([[cursorPathOf(step), encodeJson(cursor)]]) });
   return cursor;
+}
+
+/** Call it just before the step is stored, whose request these deletions share if they are few. */
+export function deleteItems(log: StepLog, step: Step, { chunks }: AddCursor): void {
+  log.putAhead(itemPathsOf(step, chunks).map((path) => new Map([[path, null]])));
 }
 
 /** Returns false if the run must stop before all are submitted. */
@@ -66,22 +71,20 @@ export async function submitItems(
   const parent = { type: typeContext.type, id: delivery.value.id };
   const [head] = await delivery.claim.read(rangeRequest(keys.groupHead(group)));
   let total = head === undefined ? 0 : decodeHead(head).count;
-  const writesAfter = (count: number): StepWrites => {
-    const deletions = submitted + count === cursor.count ? chunks.map((path) => [path, null] as const) : [];
-    return new Map([[cursorPathOf(step), encodeJson({ ...cursor, submitted: submitted + count })], ...deletions]);
-  };
+  const writesAfter = (count: number): StepWrites =>
+    new Map([[cursorPathOf(step), encodeJson({ ...cursor, submitted: submitted + count })]]);
   const submitBatch = (): Promise<number> => {
     const members = items.slice(submitted, submitted + MAX_BATCH).map(({ input, options }, at) => {
       const member = memberAt(group, total + at + 1);
       return { id: idOfMember(member), input, options, write: putOp(keys.members(group, "open") + member.number, "") };
     });
-    const headOps = (count: number): RequestOp[] => [
-      putOp(keys.groupHead(group), encodeJson({ parent, count: total + count })),
-      ...(total === 0 ? [putOp(keys.groupsMarker, "")] : []),
-    ];
     return type.submitTogether(members, (count) => ({
       compare: [delivery.condition],
-      success: [...headOps(count), ...log.operationsOf(writesAfter(count))],
+      success: [
+        putOp(keys.groupHead(group), encodeJson({ parent, count: total + count })),
+        ...log.operationsOf(writesAfter(count)),
+      ],
+      wakeKeys: total === 0 ? [keys.groupsMarker] : [],
     }));
   };
   while (submitted < cursor.count) {

@@ -3,7 +3,8 @@ import { GrpcStatus, QuorateError } from "../../../../../errors.ts";
 import { badValue, invalidArgument } from "../../../../../shared/arguments/check.ts";
 import { logOf } from "../../../../../shared/arguments/warning.ts";
 import { byteStringOfText } from "../../../../../shared/wire/byte-string.ts";
-import { putOp } from "../../../../kv/requests.ts";
+import type { ByteString } from "../../../../../shared/wire/kv.ts";
+import { prefixEnd, putOp, rangeRequest } from "../../../../kv/requests.ts";
 import { isRefusal } from "../../../../session/errors.ts";
 import { type AddCursor, cursorPathOf, groupsIn } from "../../format/steps/added-items.ts";
 import { idempotencyKey, PATHS, type Step, stepName } from "../../format/steps/step-format.ts";
@@ -23,7 +24,7 @@ import type { Call } from "../run-parts.ts";
 import { stepOptionsOf } from "../step-policy.ts";
 import type { RunningStep, TaskGroup, TaskStepOptions } from "../workflow-context.ts";
 import { type ChildType, childTypeOf } from "./children.ts";
-import { readCursor, storeItems, submitItems } from "./group-add.ts";
+import { deleteItems, readCursor, storeItems, submitItems } from "./group-add.ts";
 import { packItems } from "./group-items.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { checkNewStep, checkStep, runAttempts } from "./step-retries.ts";
@@ -47,6 +48,8 @@ export class GroupCalls {
   #lastSubmission: Promise<unknown> = Promise.resolve();
   /** By name. It includes those whose marker is being written. */
   readonly #groups: Map<string, Group>;
+  /** By the ID of the group: the keys of the waits that earlier runs have written, and that have no report yet. */
+  readonly #storedWaits = new Map<string, Promise<ReadonlySet<ByteString>>>();
 
   constructor(runner: StepRunner) {
     this.#runner = runner;
@@ -115,9 +118,13 @@ export class GroupCalls {
       this.#lastSubmission = submission.catch(() => undefined);
       const cursor = await submission;
       if (cursor === false) return;
-      const value = typeContext.codec.encodeStep(cursor.count, "the number of items");
+      const value = typeContext.codec.encodeBuiltIn(cursor.count);
       const fields = { state: "done", value, effects: cursor.effects } as const;
-      await runner.scheduler.admit(() => runner.finish(step, call, { fields, consumed: [] }));
+      await runner.scheduler.admit(() => {
+        if (runner.isClosed) return;
+        deleteItems(log, step, cursor);
+        runner.finish(step, call, { fields, consumed: [] });
+      });
     };
     const stored = readCursor(log, started);
     if (stored !== undefined) {
@@ -176,16 +183,18 @@ export class GroupCalls {
         `group.settled: an add to the group ${JSON.stringify(named.name)} has not finished, so its members would be missed; await each add first`,
       );
     };
-    // Every run writes the wait again, because it is dropped if the group settles while the task has failed.
     const start = async (started: Step, call: Call): Promise<void> => {
       const { log, delivery, typeContext } = runner.parts;
       const step: Step = { ...started, awaitsGroup: true };
       const key = idempotencyKey(step);
       if (!log.mailboxPaths.has(PATHS.outcome(key))) {
         const group = await this.#open(named);
+        const waitKey = typeContext.keys.groupWait(group.id, key);
+        // A wait is dropped if the group settles while the task has failed.
+        if (started.awaitsGroup && (await this.#storedWaitsOf(group)).has(waitKey)) return runner.wait(step, call);
         if (!runner.mayStart) return;
         const wait: GroupWait = { group, id: delivery.value.id, path: PATHS.step(step), key };
-        const put = putOp(typeContext.keys.groupWait(group.id, key), encodeJson(wait));
+        const put = putOp(waitKey, encodeJson(wait));
         const writing = log.writeWith(step, (operations) => delivery.write([...operations, put]).then(() => true));
         runner.trackSubmission(writing);
         await writing;
@@ -194,6 +203,17 @@ export class GroupCalls {
     };
     const actions = { caller: "group.settled", check: () => undefined, checkNew, start };
     return runner.call("call", `settled: ${named.name}`, actions);
+  }
+
+  /** Takes one request, because each call that has lost a race leaves a wait. */
+  #storedWaitsOf({ id }: Group): Promise<ReadonlySet<ByteString>> {
+    const { delivery, typeContext } = this.#runner.parts;
+    const prefix = typeContext.keys.waitsFor(id);
+    const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), keysOnly: true });
+    const waits =
+      this.#storedWaits.get(id) ?? delivery.claim.read(request).then((kvs) => new Set(kvs.map(({ key }) => key)));
+    this.#storedWaits.set(id, waits);
+    return waits;
   }
 
   /**

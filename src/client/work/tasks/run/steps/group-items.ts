@@ -26,6 +26,7 @@ const ITEM: Spec<ChildOptions> = {
 };
 
 export interface PackedItems {
+  readonly type: string;
   readonly count: number;
   readonly packed: ByteString;
 }
@@ -67,7 +68,7 @@ export async function packItems(
     const checking = type.checkStored(callOf(at), input, options);
     if (checking !== undefined) await checking;
   }
-  return { count: items.length, packed };
+  return { type: type.typeContext.type, count: items.length, packed };
 }
 
 /** @throws QuorateError `MALFORMED` */

@@ -154,7 +154,7 @@ export class GroupWaits implements Service {
     const { keys, codec, store } = this.#typeContext;
     const { id, path, key } = decodeWait(wait);
     const root = keys.steps(id);
-    const outcome = { at: store.clock.wallClock(), value: codec.encodeStep(counts, "the counts of a group") };
+    const outcome = { at: store.clock.wallClock(), value: codec.encodeBuiltIn(counts) };
     const ifWaiting = {
       compare: [isOpenAt(keys.record(id)), comparison(root + path, { modRevision: 0 }, ">")],
       success: [putOp(root + PATHS.outcome(key), encodeItem(outcome)), putOp(keys.resumeNotice(id), "")],
