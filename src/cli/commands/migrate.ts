@@ -44,7 +44,12 @@ export function addMigrate(program: Command, terminal: Terminal): void {
     const flag = target === null ? givenValue(command, terminal, "schema")?.text : target.options.schema;
     const schema = chosenSchema(target?.url ?? "", flag);
     const grants = roles.map((role) => grantScript(schema, role)).join("");
-    if (onlyPrint || target === null) return terminal.out(migrationScript(schema) + grants);
+    if (onlyPrint || target === null) {
+      const { isPublicByUrl, publicSchemaRefused } = await import("../../client/backends/postgres/schema-option.ts");
+      // Without a connection, nothing says whether the script will create the store.
+      if (isPublicByUrl(schema, flag)) throw usageError(publicSchemaRefused().message);
+      return terminal.out(migrationScript(schema) + grants);
+    }
 
     const { print } = createCommandContext(terminal, command);
     using admin = await connectAdmin(target);

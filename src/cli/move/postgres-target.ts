@@ -1,6 +1,7 @@
 /** Moves a store into a PostgreSQL schema. */
 import type { AdminConnection } from "../../client/backends/postgres/admin/admin-connection.ts";
 import type { Loader } from "../../client/backends/postgres/admin/loader.ts";
+import { isPublicByUrl, publicSchemaRefused } from "../../client/backends/postgres/schema-option.ts";
 import { bytesOf } from "../../client/backends/postgres/store/wire.ts";
 import { formatCount, type SavedKey } from "../backup/format.ts";
 import { usageError } from "../failure.ts";
@@ -53,7 +54,8 @@ async function inspectTables(postgres: PostgresTarget): Promise<TargetState> {
   };
 }
 
-async function requireCreatable(admin: AdminConnection, { text }: PostgresTarget): Promise<void> {
+async function requireCreatable(admin: AdminConnection, { text, options }: PostgresTarget): Promise<void> {
+  if (isPublicByUrl(admin.schema, options.schema)) throw usageError(publicSchemaRefused().message);
   const [row] = await admin.query(
     `SELECT quote_ident(current_user),
        coalesce('USAGE, CREATE ON SCHEMA ' || quote_ident(nspname), 'CREATE ON DATABASE ' || quote_ident(current_database()))

@@ -10,6 +10,7 @@ import { writeBootstrapId } from "../persistence/bootstrap-id-file.ts";
 import { readIdentityFile } from "../persistence/identity.ts";
 import type { Storage } from "../persistence/storage.ts";
 import { parseEngineChoice, refuseOtherEngine } from "./choose-engine.ts";
+import { setCoordinatorLogAside } from "./coordinator-log.ts";
 import { GROUP, type MemberOptions } from "./member-options.ts";
 import { replayLog } from "./read-data-directory.ts";
 import { revisionAfterLoss } from "./safe-revision.ts";
@@ -83,8 +84,14 @@ async function plan(
 
   const from = keyspace.revision;
   const removesVoters = members.list().some(({ id, isLearner }) => id !== memberId && !isLearner);
+  // The removed voters may have committed transactions that this member does not know of.
+  if (removesVoters && setCoordinatorLogAside(keyspace))
+    logger.warn(
+      {},
+      "distributed transactions without a decision here stay in doubt: resolve them with quorate txn list",
+    );
   if (removesVoters || skipped > 0 || doubt !== null)
-    raiseRevision(keyspace, revisionAfterLoss(from, clock.wallClock()));
+    raiseRevision(keyspace, revisionAfterLoss(keyspace.revision, clock.wallClock()));
   if (doubt !== null) {
     logger.error(
       { directory: options.dataDir },

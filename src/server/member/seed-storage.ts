@@ -10,7 +10,7 @@ import { diskFull } from "../persistence/errors.ts";
 import { openStorage, type StorageOptions } from "../persistence/open-storage.ts";
 import type { Storage } from "../persistence/storage.ts";
 import { withSecret } from "../state-machine/auth/change.ts";
-import { clusterCommand } from "../state-machine/command.ts";
+import { type Command, clusterCommand } from "../state-machine/command.ts";
 import type { Keyspace } from "../state-machine/keyspace.ts";
 import type { Member, MemberRegistry } from "../state-machine/members.ts";
 import type { ImageState } from "../state-machine/snapshot-writer.ts";
@@ -47,10 +47,14 @@ export function soleMemberState(members: MemberRegistry, self: Member, random: R
 
 /** Raises the revision of a seed's keyspace, which also compacts its history. */
 export function raiseRevision(keyspace: Keyspace, revision: number): void {
-  // An active CORRUPT alarm would reject the command.
+  applyDespiteAlarms(keyspace, { type: "bumpRevision", revision });
+}
+
+/** Applies a command to a seed's keyspace. An active alarm would reject it. */
+export function applyDespiteAlarms(keyspace: Keyspace, command: Command): void {
   const alarms = keyspace.alarms.list();
   for (const alarm of alarms) keyspace.apply(clusterCommand({ type: "alarm", action: "deactivate", ...alarm }));
-  const result = keyspace.apply(clusterCommand({ type: "bumpRevision", revision }));
+  const result = keyspace.apply(clusterCommand(command));
   if (result.type === "error") throw result.error;
   for (const alarm of alarms) keyspace.apply(clusterCommand({ type: "alarm", action: "activate", ...alarm }));
 }

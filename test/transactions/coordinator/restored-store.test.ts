@@ -1,7 +1,7 @@
 /** A store is restored from a backup that was taken while branches were prepared, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { setCoordinatorLogAside, withCoordinatorLogAside } from "../../../src/cli/backup/coordinator-log.ts";
+import { withCoordinatorLogAside } from "../../../src/cli/backup/coordinator-log.ts";
 import { restore } from "../../../src/cli/backup/restore.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
@@ -9,6 +9,7 @@ import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { CoordinatorId } from "../../../src/client/transactions/coordinator/coordinator-id.ts";
 import { MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import { Quorate } from "../../../src/core.ts";
+import { setCoordinatorLogAside } from "../../../src/server/member/coordinator-log.ts";
 import { clusterCommand } from "../../../src/server/state-machine/command.ts";
 import { seeded } from "../../support/seeded.ts";
 import { placeOrder, TransactionWorld } from "./world.ts";

@@ -26,7 +26,7 @@ test("the saga stays stuck and says why, until an operator skips the compensatio
   const orders = q.sagas.define("shop/order", plan);
   const order = await world.runUntil(orders.start(null, { id: "ada@1/2" }));
   await assert.rejects(world.runUntil(order.result()), { code: "SAGA_STUCK" });
-  while (world.keys("barrier/").length > 0) await world.advance(KEEP_MS);
+  while (world.keys("barrier/").some((key) => key.endsWith("/run"))) await world.advance(KEEP_MS);
   isDown = false;
   const operator = { by: "operator", reason: "checked" };
   await world.runUntil(orders.operations.retry(order.id, operator));
@@ -48,4 +48,36 @@ test("late steps, remembered steps, young sagas and keys without a start time ar
   assert.equal(await call(`saga/order/1@${old}/pay/compensate`), "done");
   assert.equal(await call(`saga/order/2@${Math.round(clock.wallClock())}/pay/compensate`), "empty");
   assert.equal(await call("saga/order/3/pay/compensate"), "empty");
+});
+
+test("a saga is judged by the keepMs under which it began, also while both settings are in use", async () => {
+  const { world, q, clock, barrier: short } = setUp();
+  const long = storeBarrier(q.kv, "bank", { keepMs: 100 * KEEP_MS });
+  const begin = (id) => `saga/order/${id}@${Math.round(clock.wallClock())}/pay`;
+  const call = async (barrier, key) => (await world.runUntil(barrier.once(key, () => undefined))).did;
+  const first = begin(1);
+  await call(short, `${first}/run`);
+  await call(long, `${begin(2)}/run`);
+  assert.equal(await call(long, `${begin(3)}/compensate`), "empty");
+  await world.advance(KEEP_MS);
+  const straggler = begin(4);
+  await call(short, `${straggler}/run`);
+  await world.advance(KEEP_MS);
+  const [paid, unpaid] = [begin(5), begin(6)];
+  await call(long, `${paid}/run`);
+  await world.advance(10 * KEEP_MS);
+  for (const saga of [first, straggler]) await assert.rejects(call(long, `${saga}/compensate`), FORGOTTEN);
+  assert.equal(await call(long, `${paid}/compensate`), "done");
+  assert.equal(await call(long, `${unpaid}/compensate`), "empty");
+});
+
+test("concurrent calls record their keepMs in one write, and a later use replaces its entry", async () => {
+  const { world, q, clock, barrier } = setUp();
+  for (const version of [1, 2]) {
+    const keys = Array.from({ length: 30 }, (_, id) => `saga/order/${id}@${Math.round(clock.wallClock())}/pay/run`);
+    await world.runUntil(Promise.all(keys.map((key) => barrier.once(key, () => undefined))));
+    const entry = await world.runUntil(q.kv.get("barrier/bank//retention"));
+    assert.deepEqual([entry.version, entry.json().length], [version, 1]);
+    await world.advance(KEEP_MS);
+  }
 });

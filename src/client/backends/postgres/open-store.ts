@@ -7,7 +7,7 @@ import { endsWithin } from "../../work/handlers/shutdown.ts";
 import { type Durability, durabilityOf, readDurability } from "./connection/durability.ts";
 import { classify, IDLE_SESSION_TIMEOUT, remedyFor, sqlStateOf } from "./connection/errors.ts";
 import { checkInboxIds } from "./connection/inbox-ids.ts";
-import { type Connecting, ensureSchema } from "./connection/migrate.ts";
+import { type Connecting, ensureSchema, versionOf } from "./connection/migrate.ts";
 import type { Connection } from "./connection/pg.ts";
 import type { Pool } from "./connection/pool.ts";
 import { warnIfSealed } from "./connection/seal.ts";
@@ -15,7 +15,7 @@ import { checkSubscriptions } from "./connection/subscriptions.ts";
 import { type ServerSurvey, surveyServer, surveyTables } from "./connection/survey.ts";
 import { diallerFor, type PostgresTarget } from "./connection/target.ts";
 import type { PostgresOptions } from "./options.ts";
-import { schemaOf } from "./schema-option.ts";
+import { isPublicByUrl, publicSchemaRefused, schemaOf } from "./schema-option.ts";
 import { findPending } from "./sql/views/pending-index.ts";
 import { DEFAULT_MAX_REQUEST_BYTES } from "./store/check-txn.ts";
 import { PendingIndex } from "./store/pending-index.ts";
@@ -59,7 +59,8 @@ export async function openStore(target: PostgresTarget, options: PostgresOptions
       let spare: Promise<unknown> | undefined;
       const { durability, isPending, compactsNow } = await withReconnect(database.pool, ctx, (connection) => {
         spare ??= openSpare(store);
-        return check(connection, store, settings, { clock, ctx, note });
+        const mayCreate = !isPublicByUrl(settings.schema, options.schema);
+        return check(connection, store, settings, { clock, ctx, note }, mayCreate);
       });
       if (spare !== undefined)
         await endsWithin(clock, spare, { timeoutMs: Math.min(SPARE_WAIT_MS, ctx.remainingMs / 4) });
@@ -83,12 +84,14 @@ async function check(
   { clock, guards }: PostgresStore,
   { dialler, schema, historyMs }: PostgresStoreSettings,
   connecting: Connecting,
+  mayCreate: boolean,
 ): Promise<{ readonly durability: Durability; readonly isPending: boolean; readonly compactsNow: boolean }> {
   const server = await surveyServer(connection, schema);
   checkServer(server, dialler.name);
   dialler.isDirect = connection.isOwnSession;
   guards.role = server.role;
   const tables = await surveyTables(connection, schema, server, historyMs);
+  if (tables === null && !mayCreate && ((await versionOf(connection, schema)) ?? 0) <= 0) throw publicSchemaRefused();
   warnIfSealed(tables?.seal, schema, clock);
   if (tables?.hasSubscriptions !== false) await checkSubscriptions(connection, schema, clock);
   if (tables === null) await ensureSchema(connection, schema, connecting);

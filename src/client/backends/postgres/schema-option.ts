@@ -1,6 +1,5 @@
 /** Chooses the schema from the option `schema`, the URL's `?schema=`, or the default. */
-import { checkOptions } from "../../../shared/arguments/check.ts";
-import { warnOnce } from "../../../shared/arguments/warning.ts";
+import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import type { PostgresTarget } from "./connection/target.ts";
 import { DEFAULT_SCHEMA, type Schema, schemaName, schemaNamed } from "./sql/schema.ts";
 
@@ -20,12 +19,20 @@ export function schemaOf(target: PostgresTarget, option: string | undefined): Sc
   const schema = parameterOf(url ?? "", "schema");
   if (schema === undefined) return schemaNamed(DEFAULT_SCHEMA);
   checkOptions("the URL", { schema }, { schema: schemaName });
-  // Prisma's URLs name the application's own schema in this parameter.
-  if (schema === "public") {
-    warnOnce(
-      "the URL's ?schema=public puts Quorate's tables among the application's: choose a schema with the option `schema` or --schema",
-      "QUORATE_POSTGRES",
-    );
-  }
   return schemaNamed(schema);
+}
+
+/**
+ * Prisma's URLs end with `?schema=public`, which names the application's own schema.
+ * @param option the option `schema`
+ */
+export function isPublicByUrl(schema: Schema, option: string | undefined): boolean {
+  return option === undefined && schema.name === "public";
+}
+
+export function publicSchemaRefused(): Error {
+  return invalidArgument(
+    "the URL's ?schema=public would create Quorate's tables among the application's, where Prisma's migrations drop them: " +
+      'set the option `schema` (--schema in commands), for example to "quorate"',
+  );
 }

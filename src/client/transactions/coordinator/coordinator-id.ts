@@ -4,6 +4,7 @@
  * addresses and two clusters can have the same one.
  */
 
+import { isCoordinatorId } from "../../../shared/wire/coordinator-keys.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
 import { Backoff } from "../../connection/backoff.ts";
 import { clusterGeneration } from "../../connection/cluster-change.ts";
@@ -13,12 +14,6 @@ import { OperationContext } from "../../context/operation-context.ts";
 import { getOp, isAbsent, putOp, rangeAt, rangeRequest } from "../../kv/requests.ts";
 import { malformed } from "../errors.ts";
 import { REALM_KEY } from "./records.ts";
-
-const ID_PATTERN = /^[0-9a-f]{16}$/;
-
-export function isCoordinatorId(value: string): boolean {
-  return ID_PATTERN.test(value);
-}
 
 export class CoordinatorId {
   readonly #store: Store;

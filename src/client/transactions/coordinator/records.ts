@@ -13,6 +13,7 @@
  */
 
 import { byteStringOfText, bytesOf } from "../../../shared/wire/byte-string.ts";
+import { REALM_KEY, SLOTS } from "../../../shared/wire/coordinator-keys.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { parseJson } from "../../kv/codec.ts";
 import { malformed } from "../errors.ts";
@@ -20,9 +21,8 @@ import type { TransactionName } from "../participant.ts";
 import type { Epoch, Outcome } from "../protocol/machine.ts";
 import type { TwoPhaseCoordinatorDurable } from "../protocol/two-phase/contract.ts";
 
-export const REALM_KEY: ByteString = "txn/realm";
+export { REALM_KEY, SLOTS };
 export const OWNERS: ByteString = "txn/owner/";
-export const SLOTS: ByteString = "txn/slot/";
 const OUTCOMES: ByteString = "txn/outcome/";
 export const AUDIT: ByteString = "txn/audit/";
 export const MARKERS: ByteString = "txn/mark/";

@@ -1,26 +1,20 @@
 /**
  * The coordinator's log of the store that this one was restored from. That log ends at the backup, and the original may
- * still run, so a decision that is missing from it proves nothing.
+ * still run, so a decision that is missing from it proves nothing. The same holds after `--force-new-cluster` or `repair`
+ * has lost writes.
  *
  *     txn/restored/<realm>                              the original's coordinator ID
  *     txn/restored/<realm>/slot/<slot>                  its slots, unchanged
  *     txn/restored/<realm>/branch/<name>/<participant>  a branch that recovery has found and cannot decide
  */
 
+import { RESTORED, restoredRealmKey, restoredSlotKey } from "../../../shared/wire/coordinator-keys.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { parseTransactionName, realmOf } from "../names.ts";
 import type { TransactionName } from "../participant.ts";
 import { type SlotRecord, slotRecordOf } from "./records.ts";
 
-export const RESTORED: ByteString = "txn/restored/";
-
-export function restoredRealmKey(realm: string): ByteString {
-  return `${RESTORED}${realm}`;
-}
-
-export function restoredSlotKey(realm: string, slot: string): ByteString {
-  return `${RESTORED}${realm}/slot/${slot}`;
-}
+export { RESTORED, restoredRealmKey, restoredSlotKey };
 
 export function restoredBranchKey(name: TransactionName, participant: string): ByteString {
   return `${RESTORED}${realmOf(name)}/branch/${name}/${participant}`;

@@ -3,6 +3,7 @@
  * same transaction as the service's own changes.
  *
  *     barrier/<name>//<branch>/<operation>      {"by": …, "result": …, "notStored": …}, on a lease of `keepMs`
+ *     barrier/<name>//retention                 each `keepMs` that was used (barrier-retention.ts)
  */
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
@@ -31,6 +32,7 @@ import {
   malformedRow,
   parseCallKey,
 } from "./barrier.ts";
+import { BarrierRetention } from "./barrier-retention.ts";
 
 /** Options of `storeBarrier`. */
 export interface StoreBarrierOptions {
@@ -94,6 +96,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
   const { store } = kv;
   const classes = registryOf(store);
   const retentionLeases = new TtlLeases(store, keepMs, LEASE_MARGIN_MS);
+  const retention = new BarrierRetention(kv, prefix, keepMs);
   return {
     async once<T>(
       key: string,
@@ -103,7 +106,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
       is.callback(work, "barrier.once", "work");
       options = checkOptions("barrier.once", options, TRANSACTION);
       const parts = await parseCallKey(key);
-      const { branch, operation, undoes, refusedAfter } = parts;
+      const { branch, operation, undoes, refusedAfter, startedAt } = parts;
       const rowKey = (rowOperation: string): Uint8Array =>
         bytesOf(`${prefix}${keyPart(branch, "a branch")}/${rowOperation}`);
       using ctx = new OperationContext(store.clock, options);
@@ -123,7 +126,10 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         if (operation === "cancel" && own === null && (await read("confirm")) !== null) return { did: "empty" };
         if (undoes !== null && (origin === null || origin.by === operation)) {
           if (own !== null) return { did: "empty" };
-          if (origin === null) checkRemembered(parts, store.clock.wallClock() - keepMs);
+          if (origin === null && startedAt !== null) {
+            const keptMs = await retention.keepMsOf(startedAt, tx);
+            checkRemembered(parts, store.clock.wallClock() - keptMs);
+          }
           for (const rowOperation of [undoes, operation]) put(rowOperation, { by: operation });
           return { did: "empty" };
         }
@@ -148,6 +154,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         return { did: "done", result };
       };
       const attempt = async (): Promise<BarrierResult<T>> => {
+        if (undoes === null && startedAt !== null) await retention.cover(startedAt, ctx.callOptions());
         const lease = await retentionLeases.lease(ctx);
         return await kv.transaction((tx) => runOnce(tx, lease), options);
       };
@@ -157,6 +164,7 @@ export function storeBarrier(kv: Kv, name: string, options: StoreBarrierOptions 
         if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
         // The rows' lease may have disappeared early, for example because the store was restored from a backup.
         retentionLeases.retire();
+        retention.invalidate();
         return await attempt();
       }
     },

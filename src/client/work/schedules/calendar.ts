@@ -37,6 +37,21 @@ export function nextTime(when: When, afterMs: number): number | null {
 }
 
 /**
+ * Refuses `?` outside the two day fields. croner reads it as `*`, but it is the sign of Amazon's order of six fields, which
+ * starts with the minute. Only new patterns are checked, so that stored schedules keep running.
+ * @throws QuorateError `INVALID_ARGUMENT`
+ */
+export function checkNewPattern(cron: string): void {
+  const fields = cron.trim().split(/\s+/);
+  const dayFields = fields.length > 5 ? [3, 5] : [2, 4];
+  if (fields.every((field, index) => !field.includes("?") || dayFields.includes(index))) return;
+  throw invalidArgument(
+    `invalid schedule ${JSON.stringify(cron)}: "?" is allowed only as the day of the month or week, and six fields start with the second. ` +
+      'If this is a pattern of Amazon EventBridge, remove its last field, the year, and give weekdays by name; otherwise write "*"',
+  );
+}
+
+/**
  * Rewrites a stepped range in the time fields as a list, such as `2-14/6` as `2,8,14`. Otherwise croner would treat it
  * as an interval, and would not apply the daylight saving rule for fixed times. Invalid ranges are left for croner to
  * reject.

@@ -18,7 +18,7 @@ import { StoredInput } from "../tasks/store/task-codec.ts";
 import { isEncoded, isUndecoded } from "../tasks/store/value-envelope.ts";
 import type { TaskType } from "../tasks/tasks.ts";
 import { BOUNDS, nextRun, PAUSED_AT } from "./bounds.ts";
-import { nextTime } from "./calendar.ts";
+import { checkNewPattern, nextTime } from "./calendar.ts";
 import { checkSchedule, rejectChanged } from "./check-schedule.ts";
 import { FirstRuns } from "./first-runs.ts";
 import { readLateness } from "./lateness.ts";
@@ -127,6 +127,7 @@ export class Schedules {
       using _turn = isRetry ? await retryTurn(store, key, ctx) : null;
       const existing = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs[0];
       const current = existing === undefined ? null : tryDecodeSchedule(existing);
+      if (options.cron !== undefined && options.cron !== current?.cron) checkNewPattern(options.cron);
       const kept = current?.task === options.task ? keepingClasses(type ?? named, current.input, input) : input;
       const stored = replacement(current, { ...options, input: kept }, first);
       // The size limit is below the store's, because firing the schedule writes more data in the same transaction.

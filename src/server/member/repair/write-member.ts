@@ -3,6 +3,7 @@ import { randomBytes } from "node:crypto";
 import type { Environment } from "../../../environment.ts";
 import type { StorageIdentity } from "../../persistence/storage.ts";
 import type { Member } from "../../state-machine/members.ts";
+import { setCoordinatorLogAside } from "../coordinator-log.ts";
 import { raiseRevision, seedStorage, soleMemberState } from "../seed-storage.ts";
 import type { Rebuilt } from "./rebuild.ts";
 import type { Salvaged } from "./salvage.ts";
@@ -20,7 +21,7 @@ export interface RepairedMember {
  * members, because its votes may be lost.
  *
  * If writes may be missing, clients must not trust their cached state. As after a snapshot restore, the cluster then
- * gets a new ID, and the revision that `safeRevision` returns.
+ * gets a new ID, and the revision that `safeRevision` returns, and its undecided transactions stay in doubt.
  * @throws QuorateError the errors of `seedStorage`
  */
 export async function writeMember(
@@ -35,7 +36,10 @@ export async function writeMember(
   const known = keyspace.members.get(id) ?? { id, name: "", clientUrls: [], peerUrls: [DEFAULT_PEER_URL] };
   const member = { ...known, isLearner: false };
   const identity = isComplete ? old : { ...old, clusterId: random.uint64() || 1n };
-  if (!isComplete) raiseRevision(keyspace, safeRevision(keyspace.revision));
+  if (!isComplete) {
+    setCoordinatorLogAside(keyspace);
+    raiseRevision(keyspace, safeRevision(keyspace.revision));
+  }
   const state = soleMemberState(keyspace.members, member, random);
   const seed = { engine: engine.kind, keyspace, position: next, state, secret: randomBytes(32).toString("base64url") };
   await seedStorage(environment, directory, { identity }, async () => seed);
