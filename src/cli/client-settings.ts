@@ -12,6 +12,7 @@ import { formatDuration, parseDuration } from "../shared/arguments/duration.ts";
 import { BACKENDS, type BackendEntry, FEATURES } from "./backends/table.ts";
 import { type Endpoint, parseEndpoints } from "./client/endpoints.ts";
 import { usageError } from "./failure.ts";
+import { BOM, markedVariableProblem } from "./marked-variable.ts";
 import { type PostgresTarget, postgresTarget, rejectClusterCommand } from "./postgres/target.ts";
 import { type Terminal, warn } from "./terminal.ts";
 import { readTlsFile, renewingTls } from "./tls-files.ts";
@@ -356,6 +357,7 @@ export function givenValue(command: Command, terminal: Terminal, key: ClientOpti
     if (typeof value === "string")
       return { text: value, source: option.flags.split(" ").find((part) => part.startsWith("--")) ?? key };
   }
+  if (terminal.env[BOM + option.variable]) throw usageError(markedVariableProblem(option.variable));
   const fromEnvironment = terminal.env[option.variable];
   return fromEnvironment === undefined || fromEnvironment === ""
     ? null

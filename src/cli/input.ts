@@ -96,6 +96,8 @@ export async function readJsonArgument(terminal: Terminal, name: string, argumen
 /** An optional JSON argument that standard input can replace. */
 export interface OptionalInput {
   readonly absent: null | undefined;
+  /** How to read standard input; default "pass -". */
+  readonly toRead?: string;
   /** How to leave standard input unread. */
   readonly toSkip: string;
 }
@@ -108,12 +110,12 @@ const TASK_INPUT: OptionalInput = { absent: null, toSkip: "pass null as the inpu
  */
 export async function readOptionalJson(
   terminal: Terminal,
-  { absent, toSkip }: OptionalInput = TASK_INPUT,
+  { absent, toRead = "pass -", toSkip }: OptionalInput = TASK_INPUT,
 ): Promise<Json> {
   const source = terminal.stdinControl?.source();
   if (source?.kind === "terminal") return absent;
   const refusal = (state: string): Error =>
-    usageError(`${STDIN} ${state}, and no argument says whether to use it: pass - to read it, or ${toSkip}`);
+    usageError(`${STDIN} ${state}, and no argument says whether to use it: ${toRead} to read it, or ${toSkip}`);
   if (source?.kind === "pipe" || source?.kind === "socket") throw refusal(`is a ${source.kind}`);
   const bytes = await readMessage(terminal);
   // The rest of the file may belong to a `while read` loop.
@@ -124,12 +126,6 @@ export async function readOptionalJson(
   } catch (error) {
     throw usageError(`${oneLine(error)} (to leave ${STDIN} unread, ${toSkip})`);
   }
-}
-
-/** Whether standard input is a pipe, a socket or a file with contents. Reads nothing. */
-export function isStdinRedirected(terminal: Terminal): boolean {
-  const kind = terminal.stdinControl?.source().kind;
-  return kind === "pipe" || kind === "socket" || (fileSize(terminal) ?? 0) > 0;
 }
 
 function parseJson(terminal: Terminal, text: string, name: string): Json {

@@ -93,13 +93,20 @@ describe("task input", () => {
     assert.equal(await q.kv.count({ prefix: "task/refused/" }), 0);
   });
 
-  test("is left unread by schedule add without --input, with a warning", async () => {
-    const add = "quorate schedule add unread --every 1h --task echo > /dev/null";
-    const warning = /not read.*--input - to read it, or --input null\n/;
-    assert.match(await shell(`${add} && echo ok`), new RegExp(`${warning.source}ok\n$`));
-    assert.match(await shell(`echo 7 | { ${add} && cat; }`), new RegExp(`${warning.source}7\n$`));
+  test("is stored or refused by schedule add without --input", async () => {
+    const add = "quorate schedule add fed --every 1h --task echo > /dev/null";
+    const stored = async () => (await q.schedules.list()).find(({ name }) => name === "fed")?.input;
+    assert.match(
+      await shell(`echo 7 | ${add}; echo $?`),
+      /is a pipe.*--input - to read it, or pass --input null\n2\n$/,
+    );
+    assert.equal(await stored(), undefined);
+    assert.equal(await shell(`echo '{"a":1}' > input.json; ${add} < input.json`), "");
+    assert.deepEqual(await stored(), { a: 1 });
     assert.equal(await shell(`${add} --input null; ${add} < /dev/null`), "");
-    await q.schedules.delete("unread");
+    assert.equal(await stored(), null);
+    assert.match(await shell(`${add} && echo ok`), /is a socket, and is not read.*--input null\nok\n$/);
+    await q.schedules.delete("fed");
   });
 
   test("is left to an enclosing loop when the argument is null", async () => {

@@ -32,7 +32,8 @@ test("after a rehearsal, an empty target and a copy of the files give the source
   await payout.cancel();
   for (const path of ["a", "b"]) await source.files("documents").put(path, "signed");
   const onlyFiles = /^0 quorate: warning: .*not their contents.*DATA_DIR\/files$/;
-  assert.match(await quorate("backup", "source"), onlyFiles);
+  assert.match(await quorate("backup", "source"), /^1 .*keys are saved, but not the contents.*--without-files$/);
+  assert.equal(await quorate("backup", "source", "--without-files"), "0");
   assert.match(await quorate("restore", "rehearsal"), /^2 .*into an empty cluster.*tasks can run again/);
   assert.match(await quorate("restore", "rehearsal", "--merge"), /warning: the target has keys under task\/\./);
 

@@ -11,7 +11,7 @@ import { readOffline } from "../backup/offline.ts";
 import type { RestoreFlags } from "../backup/restore-cluster.ts";
 import type { Source } from "../backup/save.ts";
 import { addClientOptions, asUsageError, type CommandContext, createCommandContext } from "../client-options.ts";
-import { connectionOf, postgresOf } from "../client-settings.ts";
+import { connectionOf, dataDirOf, postgresOf } from "../client-settings.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import { table } from "../format/table.ts";
 import { wholeNumber } from "../parse-arguments.ts";
@@ -25,7 +25,8 @@ export function addBackup(program: Command, terminal: Terminal): void {
   const command = program
     .command("backup")
     .argument("<file>", "output file, replaced atomically when the backup is complete")
-    .option("--data-dir <path>", "back up a shared data directory, or that of a stopped member (after quorum loss)");
+    .option("--data-dir <path>", "back up a shared data directory, or that of a stopped member (after quorum loss)")
+    .option("--without-files", "exit with 0 although the contents of an embedded store's files are left out");
   setHelp(
     command,
     "Save all keys at one revision, with their leases, and all users and roles. The cluster stays online. Key history is not saved.",
@@ -34,19 +35,21 @@ export function addBackup(program: Command, terminal: Terminal): void {
       "quorate backup --data-dir /var/lib/quorate /var/backups/last-member.jsonl",
     ],
   );
-  addClientOptions(command).action(async (file: string) => {
+  addClientOptions(command).action(async (file: string, flags: { readonly withoutFiles?: boolean }) => {
     const surroundings = createCommandContext(terminal, command);
     const { clusterSource, keyspaceSource, save } = await import("../backup/save.ts");
     const { readClusterState, UNREADABLE_USERS } = await import("../backup/users.ts");
-    const { warningOfFiles } = await import("../backup/content-warnings.ts");
+    const { filesLeftOut, noticingFiles } = await import("../backup/content-warnings.ts");
     const saveFrom = async (from: Source, shortfall: Shortfall | null): Promise<void> => {
-      const source: Source = { ...from, keys: () => warningOfFiles(from.keys(), warningsTo(terminal)) };
+      let hasFiles = false;
+      const source: Source = { ...from, keys: () => noticingFiles(from.keys(), () => (hasFiles = true)) };
       const saved = await saveUnlessIncomplete(file, shortfall, (to) => save(to, source, shortfall !== null));
       report(
         surroundings,
         saved,
         `saved ${formatCount(saved.keys)} at revision ${saved.revision}, including ${saved.leased} on leases`,
       );
+      if (hasFiles && flags.withoutFiles !== true) filesLeftOut(dataDirOf(command), warningsTo(terminal));
     };
     const offline = await readOffline(terminal, command);
     if (offline !== null) return await saveFrom(keyspaceSource(offline.keyspace), offline.shortfall);
@@ -90,13 +93,13 @@ export function addRestore(program: Command, terminal: Terminal): void {
   addClientOptions(command).action(async (file: string, flags: RestoreFlags) => {
     const surroundings = createCommandContext(terminal, command);
     const backup = await verifyBackup(linesOf(file), file);
-    const { warningOfFiles } = await import("../backup/content-warnings.ts");
+    const { FILES_STAY, noticingFiles } = await import("../backup/content-warnings.ts");
     const warn = warningsTo(terminal);
     const { withCoordinatorLogAside } = await import("../backup/coordinator-log.ts");
     let passes = 0;
     const read = (): AsyncIterable<SavedKey> => {
       const keys = withCoordinatorLogAside(readBackup(linesOf(file), file));
-      return passes++ === 0 ? warningOfFiles(keys, warn) : keys;
+      return passes++ === 0 ? noticingFiles(keys, () => warn(FILES_STAY)) : keys;
     };
     const postgres = postgresOf(command, terminal);
     if (backup.incomplete) warn(incompleteWarning(file));

@@ -12,7 +12,7 @@ import { addClientOptions, withQuorate } from "../client-options.ts";
 import { callError, usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";
-import { isStdinRedirected, readJsonArgument } from "../input.ts";
+import { readJsonArgument, readOptionalJson } from "../input.ts";
 import { wholeNumber } from "../parse-arguments.ts";
 import { type Terminal, warn } from "../terminal.ts";
 import { setHelp } from "./help.ts";
@@ -65,6 +65,16 @@ interface AddFlags {
   readonly maxRuns?: number;
 }
 
+async function readInput(terminal: Terminal, flag: string | undefined): Promise<Json> {
+  if (flag !== undefined) return await readJsonArgument(terminal, "--input", flag);
+  const [toRead, toSkip] = ["pass --input -", "pass --input null"];
+  if (terminal.stdinControl?.source().kind !== "socket")
+    return await readOptionalJson(terminal, { absent: null, toRead, toSkip });
+  // A shell's `<` and `|` give no socket, but every child process of Node has one, and most schedules have no input.
+  warn(terminal, `standard input is a socket, and is not read: ${toRead} to read it, or ${toSkip}`);
+  return null;
+}
+
 /** Requires an offset, so that the time does not depend on the machine's time zone. */
 function parseTime(text: string): number {
   const [, day] = /^(\d{4}-\d\d-\d\d)T\d\d:\d\d(?::\d\d(?:\.\d+)?)?(?:Z|[+-]\d\d:\d\d)$/.exec(text) ?? [];
@@ -83,7 +93,7 @@ function addAdd(schedule: Command, terminal: Terminal): void {
     .option("--cron <pattern>", "cron expression: five fields, or six with seconds")
     .option("--time-zone <zone>", "time zone for --cron (default: UTC)")
     .option("--every <duration>", "fixed interval, instead of --cron", longDuration(1_000))
-    .option("--input <json>", "JSON for the handler; - reads standard input (default: null)")
+    .option("--input <json>", "JSON for the handler; - reads standard input (default: a redirected file, or null)")
     .addOption(
       new Option(
         "--missed <policy>",
@@ -117,15 +127,12 @@ function addAdd(schedule: Command, terminal: Terminal): void {
     if (timeZone !== undefined && cron === undefined) throw usageError("--time-zone requires --cron");
     if (key !== undefined && !isTaskKey(key))
       throw usageError(`--limit-key has ${flags.limitKey?.length} characters: give 1 to ${MAX_PART_LENGTH}`);
-    // A refusal would stop every script and CI job that only inherits its standard input.
-    if (input === undefined && isStdinRedirected(terminal))
-      warn(terminal, "standard input is not read, so the input is null; pass --input - to read it, or --input null");
     const when =
       cron === undefined ? { everyMs: every ?? 0 } : { cron, ...(timeZone === undefined ? {} : { timeZone }) };
     const options: ScheduleOptions = {
       ...when,
       task,
-      input: await readJsonArgument(terminal, "--input", input ?? "null"),
+      input: await readInput(terminal, input),
       ...(missed === undefined ? {} : { missed }),
       ...(overlap === undefined ? {} : { overlap }),
       ...(key === undefined ? {} : { key }),

@@ -162,8 +162,10 @@ test("required certificates are refused only if every URL is plain and one is no
     for (const flag of [`${prefix}client-cert-auth`, `${prefix}trusted-ca-file ca`]) {
       for (const urls of ["http://0.0.0.0:1", "http://127.0.0.1:1,http://10.0.0.1:1", "http://[::]:1"])
         assert.match(await problems(urls, `${files} ${flag}`), new RegExp(`${side}s must have a certificate.*https`));
-      for (const urls of ["http://localhost:1,http://[::1]:2", "unix:a", "http://10.0.0.1:1,https://10.0.0.1:2"])
+      for (const urls of ["http://localhost:1,http://[::1]:2", "unix:a"])
         assert.equal(await problems(urls, `${files} ${flag}`), "");
+      const withCa = `${files} ${prefix}client-cert-auth ${prefix}trusted-ca-file ca`;
+      assert.equal(await problems("http://10.0.0.1:1,https://10.0.0.1:2", withCa), "");
     }
     assert.equal(await problems("http://10.0.0.1:1", `${files} ${prefix}client-cert-auth=false`), "");
   }
@@ -207,6 +209,14 @@ test("--check refuses the files that a start refuses, and a name that peers refu
       `${clients} --auto-tls --listen-peer-urls https://127.0.0.1:2 --peer-auto-tls`,
       /^0 .*peers are not authenticated/,
     ],
+    ...["--peer-client-cert-auth", "--peer-cert-allowed-cn a", "--peer-cert-allowed-hostname a"].flatMap((check) => [
+      [
+        `--listen-peer-urls https://127.0.0.1:2 ${pair("peer-", "member-n")} ${check}`,
+        /^2 .*without a CA: set --peer-trusted-ca-file/,
+      ] as const,
+      [`${peers} --peer-auto-tls ${check}`, /^2 .*--peer-auto-tls has no CA/] as const,
+    ]),
+    [`--listen-peer-urls https://127.0.0.1:2 ${pair("peer-", "member-n")}`, /^0 .*peers are not authenticated/],
     [dialsAsUser, /^2 .*--peer-client-cert-file has the CN "ann"/],
     [`${dialsAsUser} --peer-cert-allowed-cn quorate-member,ann`, /^0 the settings/],
     [`${peers} ${pair("peer-", "user-ann")}`, /^0 .*--peer-cert-file has the CN "ann"/],
@@ -295,4 +305,23 @@ test("a command line with server flags and no subcommand is treated as the serve
     assert.equal(first(line), "serve", line);
   for (const line of ["--version", "--endpoints a:1", "--data-dir d gte k", "--data-dir d --hex get", "--name a serve"])
     assert.notEqual(first(line), "serve", line);
+});
+
+test("a variable whose name starts with a byte order mark is refused, unless it is another program's", async () => {
+  for (const name of ["QUORATE_CLIENT_CERT_AUTH", "ETCD_CLIENT_CERT_AUTH"]) {
+    const { problems } = await read("--name a", { [`\ufeff${name}`]: "true" });
+    assert.match(problems.join(), new RegExp(`${name} starts with a byte order mark`));
+  }
+  assertAccepted(await read("--name a", { "\ufeffNODE_ENV": "production" }), { name: "a" });
+  let output = "";
+  const out = (part) => (output += part);
+  const env = { "\ufeffQUORATE_WRITE_OUT": "json" };
+  assert.equal(await run(["get", "k", "--data-dir", "none"], { env, out, err: out, isTTY: false }), 2);
+  assert.match(output, /QUORATE_WRITE_OUT starts with a byte order mark/);
+});
+
+test("the hint for a key of etcd 3.3's peer section names the key to write there", async () => {
+  write("f", "peer-transport-security:\n  peer-client-cert-auth: false\n");
+  const { problems } = await read("--config-file f");
+  assert.match(problems.join(), /in peer-transport-security, write client-cert-auth$/);
 });

@@ -2,6 +2,7 @@
 
 import { hasKeyText } from "../../shared/arguments/secret-text.ts";
 import { clientVariables } from "../client-settings.ts";
+import { BOM, markedVariableProblem } from "../marked-variable.ts";
 import { closestName } from "./closest-name.ts";
 import type { FileEntry } from "./config-file.ts";
 import { CONFIG_FILE_FLAG, settingName, variableOf } from "./flags.ts";
@@ -52,6 +53,8 @@ export function collectSettings(sources: SettingSources, report: Report = failFa
     }
   }
   for (const [variable, text] of Object.entries(sources.env)) {
+    if (text && ["QUORATE_", "ETCD_"].some((prefix) => variable.startsWith(BOM + prefix)))
+      report.problem(markedVariableProblem(variable.slice(BOM.length)));
     if (!variable.startsWith("QUORATE_") || text === undefined || text === "" || isForeign(variable)) continue;
     const name = settingName(nameOf(variable));
     if (name === undefined)
@@ -75,7 +78,7 @@ export function fileSettings(
     const name = settingName(key);
     const earlier = settings.get(name ?? "");
     if (problem !== undefined) report.problem(`${prefix}${line}: ${problem}`);
-    else if (name === undefined) report.problem(`${source} is unknown: ${suggestName(key)}`);
+    else if (name === undefined) report.problem(`${source} is unknown: ${suggestKey(key)}`);
     else if (earlier !== undefined && earlier.text !== value)
       report.problem(`${source} contradicts ${earlier.source}: remove one of them`);
     else settings.set(name, { text: value, source, inFile: true, forEtcd });
@@ -124,4 +127,12 @@ export function isServiceLink(variable: string): boolean {
 function suggestName(name: string): string {
   const meant = closestName(name);
   return meant === undefined ? "see quorate serve --help for all settings" : `did you mean ${meant}?`;
+}
+
+/** The section `peer-transport-security` adds `peer-` to its keys, which etcd 3.3's sample file has written out. */
+function suggestKey(key: string): string {
+  const [, inSection] = /^peer-peer-(.+)/.exec(key) ?? [];
+  return inSection !== undefined && settingName(`peer-${inSection}`) !== undefined
+    ? `in peer-transport-security, write ${inSection}`
+    : suggestName(key);
 }

@@ -3,9 +3,11 @@ import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
 import { run } from "../../../src/cli/program.ts";
+import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
-import { open } from "./clients.ts";
+
+const open = (url, options = {}) => connect(url, { connectTimeoutMs: 60_000, timeoutMs: 60_000, ...options });
 
 async function quorate(...words) {
   let stderr = "";

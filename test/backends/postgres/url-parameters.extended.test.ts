@@ -328,6 +328,16 @@ describe("PostgreSQL connection parameters", { skip: missing(POSTGRES), timeout:
     }
   });
 
+  test("libpq's variables give TLS with their CA, and require channel binding", async (t) => {
+    const before = process.env;
+    t.after(() => (process.env = before));
+    process.env = { ...before, PGSSLMODE: "verify-full", PGSSLROOTCERT: `${folder}/ca`, PGCHANNELBINDING: "require" };
+    for (const evaluate of EVERYWHERE) {
+      assert.equal(await evaluate(url("")), "true");
+      await assert.rejects(evaluate(url("", "plain")), /channel_binding is required/);
+    }
+  });
+
   test("a participant connects once a missing certificate file appears", async () => {
     await using db = postgres("db", url(`sslrootcert=${folder}/late`));
     await assert.rejects(db.inDoubt(LIMIT), /late/);

@@ -285,14 +285,14 @@ for (const name of ["etcd", "quorate"]) {
 
     test("auto TLS serves clients and peers, and --tls-min-version=TLS1.3 rejects TLS 1.2", async (t) => {
       const [url, peer] = [await freeTlsUrl(), await freeTlsUrl()];
-      const flags = { "auto-tls": "true", "peer-auto-tls": "true", "peer-client-cert-auth": "true" };
+      const flags = { "auto-tls": "true", "peer-auto-tls": "true" };
       const server = await serve(t, url, peer, { ...flags, "tls-min-version": "TLS1.3" });
       const generated = readFileSync(join(server.folder, "data/fixtures/client/cert.pem"), "utf8");
       await assertServesGrpc(url, { tls: { insecureSkipVerify: true } });
       assert.equal(await responds(`${url}/version`, { ca: generated }), true);
       assert.equal(await responds(`${url}/version`, { ca: generated, maxVersion: "TLSv1.2" }), false);
       assert.equal(await acceptsPeer(peer, { rejectUnauthorized: false }), true);
-      await assertWarns(server, /ignoring --peer-client-cert-auth/);
+      await assertWarns(server, /peers are not authenticated/);
     });
 
     test("with separate ports, only the client port serves gRPC and only the HTTP and metrics ports serve /metrics; --tls-max-version=TLS1.2 rejects TLS 1.3", async (t) => {

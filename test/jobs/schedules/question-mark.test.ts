@@ -14,7 +14,7 @@ function setUp() {
 
 test("a new pattern may have ? only in its day fields", async () => {
   const { put } = setUp();
-  for (const cron of ["0 8 1 * ? *", "0 12 * * ? *", "0 8 ? * * *", "0 18 ? * MON-FRI *", "? 8 * * *", "0 8 1 ? *"])
+  for (const cron of ["0 8 1 * ? *", "0 12 * * ? *", "0 8 ? * * *", "0 18 ? * 2 *", "? 8 * * *", "0 8 1 ? *"])
     await assert.rejects(put(cron), REFUSED, cron);
   for (const cron of ["0 8 1 * ?", "0 8 ? * MON", "0 0 8 1 * ?", "0 0 8 ? * MON", "@daily"])
     assert.equal(typeof (await put(cron)), "number", cron);

@@ -42,3 +42,49 @@ test("postgres() refuses misspellings of pg's further options for TLS", () => {
   assert.throws(() => postgres("db", { sslNegotiation: "direct" }), /use sslnegotiation$/);
   assert.throws(() => postgres("db", { enableChanelBinding: true }), /use enableChannelBinding$/);
 });
+
+const MYSQL_URL = "mysql://app:s3cret@127.0.0.1/shop";
+
+function assertRefused(source, message) {
+  const isExpected = (error) =>
+    error.code === "INVALID_ARGUMENT" && message.test(error.message) && !/s3cret/.test(error.message);
+  assert.throws(() => mariadb("db", source), isExpected, JSON.stringify(source));
+}
+
+test("mariadb() refuses a URL that asks for TLS and would connect in plain text", () => {
+  const queries = `ssl-mode=REQUIRED sslMode=VERIFY_IDENTITY sslaccept=strict sslaccept=accept_invalid_certs sslmode=require useSSL=true
+    requireSSL=1 tls=true tls ssl-ca=/ca.pem SSL=true ssl=false&useSSL=true charset=utf8?ssl=true a=1;useSSL=true a=1#ssl={}
+    verifyServerCertificate=true`;
+  for (const query of queries.split(/\s+/)) {
+    const uri = `${MYSQL_URL}?${query}`;
+    for (const source of [uri, { uri }, { uri, ssl: false }])
+      assertRefused(source, /plain text.*give all TLS settings in ssl/);
+  }
+  assertRefused(MYSQL_URL.replace("mysql", "mysqls"), /in its scheme/);
+});
+
+test("mariadb() refuses an ssl that checks less than its URL asks for", () => {
+  for (const [query, ssl, message] of [
+    ["ssl-mode=VERIFY_CA", { rejectUnauthorized: false }, /does not verify/],
+    ["ssl-mode=VERIFY_IDENTITY", {}, /lacks verifyIdentity/],
+    ["sslaccept=strict&ssl={}", undefined, /lacks verifyIdentity/],
+    ["ssl-ca=/ca.pem", {}, /lacks ca/],
+    ['ssl={"verifyIdentity":true}', {}, /weaker option/],
+    ["ssl={}", { rejectUnauthorized: false }, /weaker option/],
+  ] as const)
+    assertRefused({ uri: `${MYSQL_URL}?${query}`, ssl }, message);
+});
+
+test("mariadb() accepts a URL that does not demand TLS, or whose demand ssl meets", () => {
+  for (const [query, ssl] of [
+    ["charset=utf8mb4&ssl-mode=DISABLED&useSSL=false&ssl=false&ssl_disabled=true"],
+    ["ssl-mode=PREFERRED&allowPublicKeyRetrieval=true"],
+    ['ssl={"rejectUnauthorized":true}'],
+    ["ssl=Amazon%20RDS"],
+    ['ssl-mode=REQUIRED&ssl={"rejectUnauthorized":false}'],
+    ["ssl-mode=VERIFY_CA", "Amazon RDS"],
+    ["ssl-mode=VERIFY_IDENTITY&ssl-ca=/ca.pem", { ca: "…", verifyIdentity: true }],
+  ] as const)
+    assert.equal(mariadb("db", { uri: `${MYSQL_URL}?${query}`, ssl }).name, "db", query);
+  assert.equal(mariadb("db", "mysql://app:a&ssl=1;tls@127.0.0.1/ssl").name, "db");
+});

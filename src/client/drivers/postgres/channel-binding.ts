@@ -11,18 +11,31 @@ const BOUND = "SCRAM-SHA-256-PLUS";
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
 export function bindingModeOf(url: PostgresUrl, settings: readonly Setting[]): BindingMode | undefined {
-  const values = settings.filter(({ key }) => key === "channelbinding").map(({ value }) => value.toLowerCase());
+  const values = settings.filter(isBinding).map(({ value }) => value.toLowerCase());
   if (values.some((value) => !MODES.some((mode) => mode === value)))
-    throw url.invalid("has an invalid channel_binding: use require, prefer or disable");
+    throw invalid(url, settings, (name) => `has an invalid ${name}: use require, prefer or disable`);
   return MODES.find((mode) => values.includes(mode));
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` if no server could meet `channel_binding=require` */
-export function checkCanBind(url: PostgresUrl, sample: DriverClient, { ssl }: Effective): void {
-  const required = "has channel_binding=require, which needs";
-  if (sample.enableChannelBinding === undefined)
-    throw url.invalid(`${required} pg 8.14 or later, without pg.native: upgrade pg`);
-  if (ssl === false) throw url.invalid(`${required} TLS: add sslmode=verify-full`);
+export function checkCanBind(
+  url: PostgresUrl,
+  settings: readonly Setting[],
+  sample: DriverClient,
+  { ssl }: Effective,
+): void {
+  const needs = (what: string): Error => invalid(url, settings, (name) => `has ${name}=require, which needs ${what}`);
+  if (sample.enableChannelBinding === undefined) throw needs("pg 8.14 or later, without pg.native: upgrade pg");
+  if (ssl === false) throw needs("TLS: add sslmode=verify-full");
+}
+
+function isBinding({ key }: Setting): boolean {
+  return key === "channelbinding";
+}
+
+function invalid(url: PostgresUrl, settings: readonly Setting[], problem: (name: string) => string): Error {
+  const variable = settings.find((setting) => isBinding(setting) && setting.origin === "environment");
+  return url.invalid(problem(variable?.name ?? "channel_binding"), variable?.origin);
 }
 
 /** Call it before `connect()`, so that its listeners precede those of `pg`. */

@@ -9,6 +9,7 @@ import type { TlsOptions } from "../../connection/grpc/options.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { bindChannel, bindingModeOf, checkCanBind } from "./channel-binding.ts";
 import { securePool } from "./driver-pool.ts";
+import { applyFiles, environmentSettings } from "./environment.ts";
 import { type Address, isPort, nameOf, PrimaryFinder, takeHosts } from "./hosts.ts";
 import { type Config, checkParameters, copyOf, type Purpose } from "./parameters.ts";
 import { hidePasswordErrors } from "./password.ts";
@@ -45,7 +46,10 @@ export function configure(Base: DriverClass, options: object, purpose: Purpose, 
   const config = copyOf(options);
   const { connectionString } = config as { readonly connectionString?: string };
   const url = new PostgresUrl(connectionString || undefined, purpose === "store" ? "connect" : "postgres");
-  const requirements = requirementsOf(url, config);
+  const given = requirementsOf(url, config);
+  const variables = environmentSettings(given, tls);
+  const isOnlyUrl = Boolean(connectionString) && tls === undefined && config["ssl"] === undefined;
+  const requirements = [...given, ...(isOnlyUrl ? applyFiles(url, variables) : variables)];
   const binding = bindingModeOf(url, requirements);
   checkParameters(url, config, purpose);
   const override = applyTls(url, config, tls);
@@ -62,7 +66,7 @@ export function configure(Base: DriverClass, options: object, purpose: Purpose, 
   const hosts = (addresses.length > 0 ? addresses : [sample]).map(({ host }) => host);
   const effective = { ssl: sslOf(sample, sample.host), hosts, database: sample.connectionParameters.database };
   checkRequirements(url, requirements, options as Config, effective);
-  if (binding === "require") checkCanBind(url, sample, effective);
+  if (binding === "require") checkCanBind(url, requirements, sample, effective);
   if (binding === "prefer" && sample.enableChannelBinding === undefined) warnOf("channel_binding", UPGRADE);
   checkSupport(Base, sample, config, url);
 

@@ -1,6 +1,7 @@
 /** Checks a participant's pool whose clients Quorate does not configure: the application's own, or one of `pg.native`. */
 import type { ConnectionOptions } from "node:tls";
 import { bindChannel, bindingModeOf, checkCanBind } from "./channel-binding.ts";
+import { environmentSettings } from "./environment.ts";
 import { type Config, copyOf } from "./parameters.ts";
 import type { DriverClass, DriverClient } from "./pg-client.ts";
 import { checkRequirements, requirementsOf } from "./requirements.ts";
@@ -19,14 +20,17 @@ export function securePool(pool: object): void {
   if (typeof Client !== "function" || options === undefined || options["nativeConnectionString"]) return;
   const { connectionString } = options as { readonly connectionString?: string };
   const url = new PostgresUrl(connectionString || undefined, "postgres");
-  const settings = requirementsOf(url, options);
-  if (settings.length === 0) return;
-  const mode = bindingModeOf(url, settings);
+  const given = requirementsOf(url, options);
+  const variables = environmentSettings(given);
+  if (given.length + variables.length === 0) return;
   const sample = trySample(Client, options);
+  // Under `pg.native`, libpq reads its variables itself.
+  const settings = sample !== undefined && sample.connection === undefined ? given : [...given, ...variables];
+  const mode = bindingModeOf(url, settings);
   if (sample !== undefined) {
     const { host, database } = sample.connectionParameters;
     const effective = { ssl: sslOf(sample), hosts: [host], database };
-    if (mode === "require") checkCanBind(url, sample, effective);
+    if (mode === "require") checkCanBind(url, settings, sample, effective);
     checkRequirements(url, settings, options, effective);
   }
   if (mode !== "require" || binding.has(Client)) return;

@@ -3,7 +3,8 @@
  * The settings are read in any spelling and position, and compared with what `pg` has made of them.
  */
 import tls, { type ConnectionOptions } from "node:tls";
-import type { PostgresUrl } from "./url.ts";
+import { keyOf, OFF, TLS_NAME } from "../../../shared/arguments/tls-names.ts";
+import type { Origin, PostgresUrl } from "./url.ts";
 
 type PoolOptions = Readonly<Record<string, unknown>>;
 
@@ -21,12 +22,9 @@ export interface Setting {
   readonly value: string;
   /** Whether it is one of the URL's parameters, and not an option or a part of another parameter. */
   readonly isParameter: boolean;
-  readonly isPoolOption: boolean;
+  readonly origin: Origin;
 }
 
-export const OFF: RegExp = /^(0|false|off|no|disabled?)$/i;
-/** The names by which drivers ask for TLS, such as `sslMode`, `ssl-mode`, `useSSL`, `requiressl` and `encrypt`. */
-const TLS_NAME = /^(pg|use|require|enable|force)?(ssl|tls)|(ssl|tls)(mode)?$|^(encrypt|secure)$/;
 const FILE_NAME = /^ssl(rootcert|ca|cert|key|password|identity)$/;
 /** Settings and values that do not demand TLS. */
 const OPTIONAL_NAME = /^ssl(sni|compression|keylogfile|certmode|m(in|ax)protocolversion)$/;
@@ -110,10 +108,6 @@ const FILES = new Map<string, readonly [parameter: string, option: "ca" | "cert"
 /** The members of a pool's `ssl` that must not be lost when its URL replaces that object. */
 const RESTRICTIONS = ["ca", "cert", "pfx", "crl", "minVersion", "ciphers", "secureContext"] as const;
 
-function keyOf(name: string): string {
-  return name.toLowerCase().replace(/[^a-z\d]/g, "");
-}
-
 /** Whether this module alone decides about the parameter, which therefore needs no warning. */
 export function isRequirement(name: string): boolean {
   return RULES.has(keyOf(name)) || keyOf(name) === "channelbinding";
@@ -124,12 +118,12 @@ export function requirementsOf(url: PostgresUrl, options: PoolOptions): Setting[
   const inPool = Object.entries(options)
     // `pg` applies a pool's database, unless it is only the fallback for a URL.
     .filter(([name, value]) => name !== "database" && /^(string|number|boolean)$/.test(typeof value))
-    .map(([name, value]) => ({ name, value: String(value), isParameter: false, isPoolOption: true }));
+    .map(([name, value]) => ({ name, value: String(value), isParameter: false, origin: "pool" as const }));
   const inUrl = [...url.parameters, ...url.misplaced()].map((parameter) => ({
     name: parameter.name,
     value: /^(ssl|tls)$/i.test(parameter.text) ? "true" : parameter.value,
     isParameter: url.parameters.includes(parameter),
-    isPoolOption: false,
+    origin: "URL" as const,
   }));
   return [...inPool, ...inUrl]
     .map((setting) => ({ ...setting, key: keyOf(setting.name) }))
@@ -143,12 +137,12 @@ export function checkRequirements(
   options: PoolOptions,
   effective: Effective,
 ): void {
-  const isDisabled = settings.some(({ name, value }) => name === "sslmode" && value === "disable");
+  const isDisabled = settings.some(({ name, value }) => /^(sslmode|PGSSLMODE)$/.test(name) && value === "disable");
   for (const setting of settings) {
     const rule = RULES.get(setting.key);
     const problem =
       rule?.isMet(setting.value, effective) === false ? rule.problem : tlsProblem(setting, effective, isDisabled);
-    if (problem !== undefined) throw url.invalid(`has ${setting.name}, ${problem}`, setting.isPoolOption);
+    if (problem !== undefined) throw url.invalid(`has ${setting.name}, ${problem}`, setting.origin);
   }
   const given = options["ssl"] as ConnectionOptions | null | undefined;
   if (typeof given !== "object" || given === null) return;

@@ -1,10 +1,10 @@
 /** Reconciles a URL's TLS parameters with a pool's `ssl` and the option `tls`. `pg` interprets `sslmode` and reads the files. */
 import { type ConnectionOptions, checkServerIdentity, createSecureContext, type SecureContext } from "node:tls";
+import { OFF } from "../../../shared/arguments/tls-names.ts";
 import { Trust } from "../../../shared/node/trust.ts";
 import { grpcSettings, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf } from "../../connection/grpc/tls.ts";
 import type { Config } from "./parameters.ts";
-import { OFF } from "./requirements.ts";
 import { type PostgresUrl, warnOf } from "./url.ts";
 
 /** Returns the TLS settings for a host, given those that `pg` has derived. */

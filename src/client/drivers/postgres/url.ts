@@ -6,6 +6,9 @@ export const EXAMPLE = "postgres://user:password@127.0.0.1:5432/database";
 export const SECRET_NAME: RegExp = /password|secret|token|_key$/i;
 const PARTS = /^(\w+:\/\/(?:[^/?#]*@)?)?([^/?#]*)([^?#]*)\??([^#]*)(.*)$/s;
 
+/** Where a setting was given. */
+export type Origin = "URL" | "pool" | "environment";
+
 export interface Parameter {
   readonly name: string;
   readonly value: string;
@@ -59,8 +62,12 @@ export class PostgresUrl {
     this.parameters = [...this.parameters, { name, value, text: `${name}=${encodeURIComponent(value)}` }];
   }
 
-  invalid(problem: string, isInPool: boolean = this.#isAbsent): Error {
-    return invalidArgument(`${this.#call}: ${isInPool ? "the pool" : "the URL"} ${problem}; an example is ${EXAMPLE}`);
+  invalid(problem: string, origin: Origin = this.#isAbsent ? "pool" : "URL"): Error {
+    if (origin === "environment")
+      return invalidArgument(
+        `${this.#call}: the environment ${problem}; unset the variable if it is meant for another program`,
+      );
+    return invalidArgument(`${this.#call}: the ${origin} ${problem}; an example is ${EXAMPLE}`);
   }
 
   toString(): string {

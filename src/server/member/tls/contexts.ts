@@ -13,6 +13,7 @@ import { protocolProblems, protocolSettings, protocolWarnings } from "./protocol
 import {
   clientSettings,
   pairProblems,
+  peerCheckProblems,
   peerSettings,
   plainUrlProblems,
   settingsProblems,
@@ -42,6 +43,7 @@ export function tlsProblems(options: Partial<MemberOptions>): string[] {
     ...settingsProblems(peer),
     ...plainUrlProblems(client, [...(options.listenClientUrls ?? []), ...(options.listenClientHttpUrls ?? [])]),
     ...plainUrlProblems(peer, peer.listenUrls),
+    ...peerCheckProblems(peer),
     ...protocolProblems(options),
   ];
   if (peer.certFile !== undefined) {

@@ -88,6 +88,20 @@ export function plainUrlProblems(settings: TlsSettings, urls: readonly string[])
   ];
 }
 
+/** Without a CA, a peer check is either skipped, or passed by a certificate of any public CA. Local plain URLs only cause a warning. */
+export function peerCheckProblems(peer: TlsSettings): string[] {
+  const { listenUrls, isAuto, trustedCaFile } = peer;
+  const checks = verificationFlags(peer).join(", ");
+  if (checks === "" || listenUrls.every((url) => isLocalUrl(url) && !isTlsUrl(url))) return [];
+  if (isAuto) {
+    return [
+      `--peer-auto-tls has no CA, so peers cannot be checked with ${checks}: use certificates from quorate certs, or remove ${checks}`,
+    ];
+  }
+  if (trustedCaFile !== undefined) return [];
+  return [`peers cannot be checked with ${checks} without a CA: set --peer-trusted-ca-file, or remove ${checks}`];
+}
+
 export function pairProblems(prefix: string, certFile: string | undefined, keyFile: string | undefined): string[] {
   if ((certFile === undefined) === (keyFile === undefined)) return [];
   return [

@@ -36,6 +36,7 @@ import { MARIADB_RECORDS, recordSession } from "./records.ts";
 import { type ClosablePool, poolState, reservedPool } from "./reserved-pool.ts";
 import { RollbackGuard } from "./rollback-guard.ts";
 import { MariadbSession } from "./session.ts";
+import { checkUrlTls } from "./url-tls.ts";
 import { checkVersion, isMariadb } from "./variables.ts";
 import { checksumOf, DATABASE_CHECKSUM, MAX_NAME_LENGTH, newXid, type Xid, xidText } from "./xid.ts";
 
@@ -145,8 +146,11 @@ export function mariadb(
 ): MariadbParticipant {
   checkParticipantName(name, MAX_NAME_LENGTH);
   const poolOrOptions = typeof source === "string" ? { uri: is.nonEmptyText(source, "mariadb", "source") } : source;
-  if (!("getConnection" in Object(poolOrOptions)))
+  if (!("getConnection" in Object(poolOrOptions))) {
     checkPoolOptions("mariadb", poolOrOptions as MariadbOptions, POOL_OPTIONS);
+    const { uri, ssl } = poolOrOptions as MariadbOptions;
+    if (uri) checkUrlTls(uri, ssl);
+  }
   return new MariadbDatabase(
     name,
     "promise" in poolOrOptions ? poolOrOptions.promise() : poolOrOptions,
