@@ -22,7 +22,9 @@ export class AccessToken {
 
   /** Adds the cookie to a page whose URL has the token. */
   withCookie(request: Incoming, page: Reply): Reply {
-    if (!this.#matches(new URLSearchParams(request.url.replace(/^[^?]*/, "")).get("token"))) return page;
+    // A token has no spaces, so a "+" in the query is one that the user has typed.
+    const query = request.url.replace(/^[^?]*/, "").replaceAll("+", "%2B");
+    if (!this.#matches(new URLSearchParams(query).get("token"))) return page;
     const cookie = `${cookieName(request)}=${this.#token}; HttpOnly; SameSite=Strict`;
     return { ...page, headers: { ...page.headers, "set-cookie": cookie } };
   }

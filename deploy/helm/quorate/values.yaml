@@ -83,6 +83,7 @@ restore:
 # Additional flags of quorate serve, such as --log-level=debug. They are passed literally: $(NAME) is not expanded.
 extraArgs: []
 
+# For the pods of members and of Jobs. A Job with the sidecar of a service mesh may never complete.
 podAnnotations: {}
 priorityClassName: ""
 nodeSelector: {}

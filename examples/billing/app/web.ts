@@ -30,27 +30,27 @@ export function createWeb(q: PostgresQuorate, db: Database) {
 
   async function signUp(customer: Customer) {
     return await db.transaction(async (trx) => {
+      const tx = q.inTransaction(fromDrizzle(trx, sql));
       const added = await trx
         .insert(customers)
         .values({ ...customer, status: "trial" })
         .onConflictDoNothing();
       if (added.rowCount === 0) return "already signed up";
       const labels = { customer: customer.id };
-      await q.inTransaction(fromDrizzle(trx, sql)).submit(subscription, customer, { id: customer.id, labels });
+      await tx.submit(subscription, customer, { id: customer.id, labels });
       return "signed up";
     });
   }
 
   async function recordPayment({ customer, ...payment }: z.infer<typeof Webhook>) {
     return await db.transaction(async (trx) => {
+      const tx = q.inTransaction(fromDrizzle(trx, sql));
       const added = await trx
         .insert(payments)
         .values({ ...payment, customer })
         .onConflictDoNothing();
       if (added.rowCount === 0) return "already recorded";
-      await q
-        .inTransaction(fromDrizzle(trx, sql))
-        .send(subscription.handle(customer), "paid", payment, { labels: { customer } });
+      await tx.send(subscription.handle(customer), "paid", payment, { labels: { customer } });
       return "recorded";
     });
   }

@@ -98,7 +98,7 @@ async function revisionFor(target: Cluster, backup: BackupMetadata, flags: Resto
   // A merge into the backup's source cluster does not need to raise the revision, because that cluster issued all the
   // fencing tokens itself. Raising it would interrupt watches.
   if (flags.merge === true && current >= backup.revision && (await isSourceOf(target, backup))) return 0;
-  return automaticRevision(backup, current, target.warn);
+  return automaticRevision(backup, current);
 }
 
 async function isSourceOf({ client }: Admin, backup: BackupMetadata): Promise<boolean> {

@@ -32,14 +32,12 @@ export function defaultRevision(saved: SavedRevision, nowMs: number, flag: strin
 }
 
 /** Returns the revision for a restore into a store that is at revision `current`. */
-export function automaticRevision(backup: SavedRevision, current: number, warn: Admin["warn"]): number {
+export function automaticRevision(backup: SavedRevision, current: number): number {
   const now = Date.now();
   const revision = defaultRevision(backup, now);
   // A revision this high means that an earlier restore used a 16-digit revision (the time in microseconds). Another
   // cluster may since have been restored in the same way.
   if (current >= LONG_REVISION) return Math.max(revision, microseconds(now));
-  if (backup.savedAt === undefined && revision < LONG_REVISION)
-    warn(olderRestoreWarning(`repeat this restore with --merge --revision ${microseconds(now)}`));
   return revision;
 }
 
@@ -47,14 +45,6 @@ export function automaticRevision(backup: SavedRevision, current: number, warn: 
 export function checkedRevision(backup: SavedRevision, revision: number): number {
   if (revision === 0 || revision > backup.revision) return revision;
   throw usageError(`--revision is ${revision}, but the backup is at revision ${backup.revision}: use a higher number`);
-}
-
-/**
- * Returns the warning for restoring a Quorate 0.1 file to a revision below `LONG_REVISION`: that version may already
- * have restored it to a higher one.
- */
-export function olderRestoreWarning(remedy: string): string {
-  return `the file was saved by Quorate 0.1. If that version has restored this cluster since, it issued 16-digit fencing tokens, and the new ones are lower: in that case ${remedy}`;
 }
 
 /**

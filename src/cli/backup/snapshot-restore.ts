@@ -7,7 +7,7 @@ import { chooseEngine, formatEngineChoice } from "../../server/member/choose-eng
 import { setCoordinatorLogAside } from "../../server/member/coordinator-log.ts";
 import type { IdentifyOptions } from "../../server/member/identify.ts";
 import { DEFAULT_HISTORY_BUDGET_BYTES, DEFAULT_QUOTA_BYTES } from "../../server/member/memory-budget.ts";
-import { LONG_REVISION, microseconds, type SavedRevision } from "../../server/member/safe-revision.ts";
+import type { SavedRevision } from "../../server/member/safe-revision.ts";
 import { seedStorage } from "../../server/member/seed-storage.ts";
 import { HeldFileDisk } from "../../server/persistence/held-files.ts";
 import { clusterCommand } from "../../server/state-machine/command.ts";
@@ -19,7 +19,7 @@ import { isEtcdSnapshot, loadEtcdSnapshot } from "../etcd-snapshot/snapshot-file
 import { usageError } from "../failure.ts";
 import { incompleteWarning } from "./incomplete.ts";
 import { Progress } from "./progress.ts";
-import { defaultRevision, olderRestoreWarning } from "./revision.ts";
+import { defaultRevision } from "./revision.ts";
 import { loadSnapshot, type SnapshotFile, verifySnapshot } from "./snapshot-reader.ts";
 import { populate } from "./staging.ts";
 
@@ -139,8 +139,6 @@ function requestedRevision(file: SavedRevision, { bumpRevision, warn }: Snapshot
 function automaticRevision(file: SnapshotFile, { initialCluster, warn }: SnapshotRestoreOptions): number {
   const now = Math.max(Date.now(), file.savedAt);
   const current = defaultRevision(file, now, BUMP_FLAGS);
-  if (file.writer === undefined && current < LONG_REVISION)
-    warn(olderRestoreWarning(bumpRemedy(microseconds(now) - file.revision)));
   if (initialCluster.length === 1) return current;
   // Use the file's save time, not the clock: members are restored separately, and must all get the same revision.
   const revision = defaultRevision(file, file.savedAt, BUMP_FLAGS);

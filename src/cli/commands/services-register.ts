@@ -261,6 +261,9 @@ function collectAddresses(text: string, previous: readonly string[] = []): reado
 
 function parsePositiveNumber(text: string): number {
   const value = Number(text);
-  if (text.trim() === "" || !(value > 0)) throw new InvalidArgumentError("It must be a number above 0.");
+  if (text.trim() === "" || !(value > 0))
+    throw new InvalidArgumentError(
+      "It must be a number above 0. To send an instance no calls, use quorate services drain.",
+    );
   return value;
 }

@@ -56,7 +56,7 @@ export function clusterTarget(connection: Connection, display: Display): MoveTar
 
 /** Marks the target, reads the source, and gives the target its revision and users. */
 export async function prepareCluster(cluster: Cluster, transfer: Transfer, display: Display): Promise<Backup> {
-  const { store, warn } = cluster;
+  const { store } = cluster;
   await transfer.marker.claim(store, transfer.hasCopy);
   const backup = await transfer.take();
   const { metadata } = backup;
@@ -65,7 +65,7 @@ export async function prepareCluster(cluster: Cluster, transfer: Transfer, displ
   const { revision } = await Kv.on(store).if().commit();
   const { isEtcd = false } = (await store.quota?.status()) ?? {};
   // The step for etcd is part of the final instructions.
-  if (!isEtcd) await raiseRevision(cluster, automaticRevision(metadata, revision, warn), true);
+  if (!isEtcd) await raiseRevision(cluster, automaticRevision(metadata, revision), true);
   if (metadata.users.length + metadata.roles.length > 0) {
     await restoreUsers(cluster, metadata);
     await removeTemporaryUsers(cluster);

@@ -47,7 +47,7 @@ export async function move(from: Location, to: Location, options: MoveOptions, t
   if (options.revision !== undefined && state.etcdRevision === undefined)
     throw usageError(`--revision applies only to a move into etcd, not to ${to.name}: remove it`);
   const etcdRevision = options.revision === undefined ? state.etcdRevision : undefined;
-  let bumpRevision = revisionBump(survey.revision, etcdRevision, display);
+  let bumpRevision = revisionBump(survey.revision, etcdRevision);
   if (hasMoved(plan)) return { state: "already moved", keys: survey.keys, survey, bumpRevision };
   checkSource(plan);
   await source.requireSealable?.();
@@ -77,7 +77,7 @@ export async function move(from: Location, to: Location, options: MoveOptions, t
           spool(file, { ...data, keys: () => display.counting(data.keys(), survey.keys) }, display),
         );
         await source.requireUnchanged?.(backup.metadata.revision);
-        bumpRevision = revisionBump(backup.metadata.revision, etcdRevision, display);
+        bumpRevision = revisionBump(backup.metadata.revision, etcdRevision);
         return backup;
       },
       async finish({ metadata }) {
@@ -94,9 +94,9 @@ export async function move(from: Location, to: Location, options: MoveOptions, t
 }
 
 /** The source issues no token after it is read, so a target that has reached its revision needs no step. */
-function revisionBump(source: number, target: number | undefined, { warn }: Display): number {
+function revisionBump(source: number, target: number | undefined): number {
   if (target === undefined || target >= source) return 0;
-  return Math.max(0, automaticRevision({ revision: source, savedAt: Date.now() }, target, warn) - target);
+  return Math.max(0, automaticRevision({ revision: source, savedAt: Date.now() }, target) - target);
 }
 
 function targetAt(from: Location, to: Location, { quotaBackendBytes = 0 }: MoveOptions, display: Display): MoveTarget {

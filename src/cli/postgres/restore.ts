@@ -49,7 +49,7 @@ export async function restorePostgres(
       `the schema ${admin.schema.id} has ${formatCount(existing)}: restore into another --schema, and give clients that schema option. ${MERGE_RISK}`,
     );
   }
-  const first = 1 + Math.max(loader.revision, requested ?? automaticRevision(backup, loader.revision, warn));
+  const first = 1 + Math.max(loader.revision, requested ?? automaticRevision(backup, loader.revision));
   let result: RestoreResult;
   try {
     result = await load(loader, read(), backup.leases, (revision) => first + order.rankOf(revision));

@@ -105,11 +105,12 @@ test("ETCD_* variables for unsupported discovery, proxy and CA settings are erro
 });
 
 for (const flags of [{}, { "data-dir": "own" }, { name: "a" }]) {
-  test(`a member created without ETCD_* variables keeps its data directory and addresses when they are set later: ${JSON.stringify(flags)}`, async () => {
+  test(`a member created without ETCD_* variables refuses those of another member, and applies the others: ${JSON.stringify(flags)}`, async () => {
     const before = await bootstrap({}, flags);
-    const { config, log } = await configure({ ...COMPOSE, ETCD_PEER_CERT_FILE: "a.pem", ETCD_MAX_TXN_OPS: "7" }, flags);
-    assert.deepEqual(config, { ...before, maxTxnOps: 7 });
-    assert.match(log, /warn ETCD_INITIAL_CLUSTER is ignored: .*member list/);
+    await assert.rejects(configure(COMPOSE, flags), {
+      message: /was not created from the ETCD_\* settings.*unset them/,
+    });
+    assert.deepEqual((await configure({ ETCD_MAX_TXN_OPS: "7" }, flags)).config, { ...before, maxTxnOps: 7 });
   });
 
   test(`a member created from ETCD_* variables restarts with the same configuration: ${JSON.stringify(flags)}`, async () => {

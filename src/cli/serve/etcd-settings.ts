@@ -1,9 +1,8 @@
 /**
  * Reads the `ETCD_*` variables and the file that `ETCD_CONFIG_FILE` names. These settings have the lowest precedence.
  *
- * They may be meant for another program, and Quorate's first release ignored them. Unknown variables therefore cause
- * only warnings, and a member that was created without them keeps its data directory, addresses and cluster. Notices
- * never contain their values.
+ * They may be meant for another program. Unknown variables therefore cause only warnings, and a member refuses those
+ * that would replace its data directory or cluster. Notices never contain their values.
  */
 import { realpathSync } from "node:fs";
 import { QuorateError } from "../../errors.ts";
@@ -27,9 +26,7 @@ import {
 
 /** The settings from which the cluster ID is computed. */
 const IDENTITY = /^(?:name|listen-peer-urls|initial-.+)$/;
-/** The settings that determine the member's identity and addresses. */
-const LOCATION = /^(?:name|data-dir|initial-.+|.+-urls|force-new-cluster)$/;
-const TLS = /-file$|-cert-auth$|-cert-allowed-|auto-tls$/;
+const OTHER_CLUSTER = "check quorate member list; to join another cluster, start with an empty --data-dir";
 
 /** Adds etcd's settings to Quorate's own. */
 export async function withEtcdSettings(own: Settings, sources: SettingSources, report: Report): Promise<Settings> {
@@ -56,7 +53,7 @@ export async function withEtcdSettings(own: Settings, sources: SettingSources, r
       notify("warn", `${source} is ignored: ${ignoredFlag(name)?.reason}`);
     } else if (existing?.ignores(name)) {
       merged.delete(name);
-      notify("warn", `${source} is ignored: ${existing.reason}; ${remedyFor(name)}`);
+      notify("warn", `${source} is ignored: ${existing.reason}; ${OTHER_CLUSTER}`);
     } else {
       notify("info", `${source} is used as --${name}`);
     }
@@ -103,11 +100,8 @@ async function existingMember(own: Settings, merged: Settings): Promise<Existing
     if (ownData === "missing") throw error;
     return "missing" as const;
   });
-  const createdWithout: ExistingMember = {
-    ignores: (name) => LOCATION.test(name) || (TLS.test(name) && !listensWithTls(own, name)),
-    reason: `the member in ${ownDir} was not created from these ETCD_* settings, and keeps its data, addresses and cluster`,
-  };
-  if (data === "missing") return ownData === "missing" ? null : createdWithout;
+  if (data === "missing" && ownData === "missing") return null;
+  if (data === "missing") throw notItsSettings(ownDir);
   if (ownData !== "missing" && realpathSync(ownDir) !== realpathSync(mergedDir)) {
     const source = (merged.get("data-dir") ?? merged.get("name"))?.source;
     throw usageError(
@@ -116,7 +110,8 @@ async function existingMember(own: Settings, merged: Settings): Promise<Existing
   }
   const { clusterId, engine } = data === "damaged" ? { clusterId: undefined, engine: "" } : data;
   const described = clusterIdOf(merged, engine);
-  if (ownData !== "missing" && described !== clusterId && clusterIdOf(own, engine) === clusterId) return createdWithout;
+  if (ownData !== "missing" && described !== clusterId && clusterIdOf(own, engine) === clusterId)
+    throw notItsSettings(ownDir);
   return {
     ignores: (name) => described === null && name.startsWith("initial-cluster"),
     reason: `it does not match the member in ${mergedDir}, which already belongs to a cluster`,
@@ -136,15 +131,8 @@ function clusterIdOf(settings: Settings, engine: string): bigint | null {
   }
 }
 
-function listensWithTls(settings: Settings, tlsFlag: string): boolean {
-  const listeners: string[] = tlsFlag.startsWith("peer-")
-    ? ["listen-peer-urls"]
-    : ["listen-client-urls", "listen-client-http-urls", "listen-metrics-urls"];
-  return listeners.some((name) => /(?:https|unixs):/i.test(settings.get(name)?.text ?? ""));
-}
-
-function remedyFor(name: string): string {
-  return name.startsWith("initial-")
-    ? "check quorate member list; to join another cluster, start with an empty --data-dir"
-    : `pass --${name} to apply it`;
+function notItsSettings(directory: string): Error {
+  return usageError(
+    `the member in ${directory} was not created from the ETCD_* settings, which name another data directory or cluster: unset them, or give them as flags to apply them`,
+  );
 }

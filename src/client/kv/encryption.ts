@@ -8,7 +8,6 @@
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { Codec, Encoded } from "./codec.ts";
 
 export const CIPHERTEXT_PREFIX = "quorate.enc:";
@@ -66,21 +65,14 @@ export function notEncrypted(name: string): QuorateError {
 
 /**
  * Queues, topics and keys hold text by default, but the default of `encrypted()` is JSON, and a stored `123` can be either.
- * @throws QuorateError `INVALID_ARGUMENT` with `decryptOnly`
+ * @throws QuorateError `INVALID_ARGUMENT` if plain values are accepted, and no option names their codec
  */
 export function checkPlaintextCodec(codec: { readonly encode: object }, description: string): void {
-  const encryption = encryptionOf(codec);
-  if (!encryption?.lacksPlaintextCodec) return;
-  if (encryption.decryptOnly) throw plaintextCodecMissing(description);
-  warnOnce(
-    `${description}: encrypted() has no codec, so it reads plain values as JSON, which turns the text 123 into ` +
-      "a number and refuses most other text: set plaintextCodec to text or json(), whichever wrote the plain values",
-    "QUORATE_ENCRYPTION_CODEC",
-  );
+  if (encryptionOf(codec)?.lacksPlaintextCodec) throw plaintextCodecMissing(description);
 }
 
 export function plaintextCodecMissing(description: string): QuorateError {
   return invalidArgument(
-    `${description}: decryptOnly cannot tell whether plain values are text or JSON: in encrypted(), set codec to text or json(), or set plaintextCodec instead if values are already encrypted`,
+    `${description}: with decryptOnly or allowPlaintext, the codec cannot tell whether plain values are text or JSON: in encrypted(), set codec to text or json(), or set plaintextCodec instead if values are already encrypted`,
   );
 }

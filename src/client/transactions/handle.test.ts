@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { once } from "node:events";
 import { it } from "node:test";
 import { inspect } from "node:util";
 import { mariadb } from "./databases/mariadb/mariadb.ts";
@@ -73,14 +72,15 @@ it("a handle can be awaited, printed and serialized, and is not mistaken for an 
   assert.notEqual(handle.constructor.name, "Object");
 });
 
-it("calling a nonexistent method before the branch begins rejects and emits a warning, but causes no unhandled rejection", async () => {
+it("calling a nonexistent method before the branch begins rejects, but causes no unhandled rejection", async () => {
   const { handle, begin } = pendingHandle(CUSTOM);
-  const warned = once(process, "warning");
   void handle["promise"]?.();
   const awaited = handle["promise"]?.();
   await begin({});
-  await assert.rejects(async () => await awaited, { code: "INVALID_ARGUMENT", message: /promise is not a method/ });
-  assert.match((await warned)[0].message, /promise is not a method of the handle of seats.*handleMethods/);
+  await assert.rejects(async () => await awaited, {
+    code: "INVALID_ARGUMENT",
+    message: /promise is not a method of the handle of seats.*handleMethods/,
+  });
 });
 
 for (const participant of [postgres("pg", "postgres://127.0.0.1/unused"), mariadb("my", "mysql://127.0.0.1/unused")]) {

@@ -7,7 +7,6 @@
  */
 
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import { warnOnce } from "../../shared/arguments/warning.ts";
 import type { InFlightCalls } from "./handle-calls.ts";
 import type { Branch, Participant } from "./participant.ts";
 
@@ -53,11 +52,11 @@ export function handleOf(
       if (onError !== undefined) throw callbackRefused(participant.name);
       const method: unknown = Reflect.get(handle, name);
       if (typeof method === "function") return await Reflect.apply(method, handle, args);
-      const problem = `${name} is not a method of the handle of ${participant.name}`;
       // A library that expects a synchronous method discards this promise. Its rejection must not crash the process.
       result.catch(() => undefined);
-      warnOnce(`${problem}: list the methods in the participant's handleMethods`, "QUORATE_UNKNOWN_METHOD");
-      throw invalidArgument(`${problem}: see that participant's documentation`);
+      throw invalidArgument(
+        `${name} is not a method of the handle of ${participant.name}: see that participant's documentation, or list its methods in handleMethods`,
+      );
     });
     // A caller that passes a callback usually discards the promise, and would wait for the callback forever.
     if (onError !== undefined) result.catch(onError);
@@ -92,7 +91,7 @@ function callbackOf(args: readonly unknown[]): Callback | undefined {
 }
 
 function callbackRefused(participant: string): Error {
-  const problem = `${participant}: query takes no callback, so the statement was not run: await its result instead`;
-  warnOnce(problem, "QUORATE_QUERY_CALLBACK");
-  return invalidArgument(problem);
+  return invalidArgument(
+    `${participant}: query takes no callback, so the statement was not run: await its result instead`,
+  );
 }

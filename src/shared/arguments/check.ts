@@ -10,7 +10,7 @@
  *     const { delayMs = 0 } = checkOptions("queue.send", options, SEND);   // use the result, not `options`
  *
  * A wrong type or range is rejected with `INVALID_ARGUMENT`, and so is every unknown key that has a value. A value whose
- * meaning is clear, such as "3" for 3, is converted with one warning.
+ * meaning is clear, such as "3" for 3, is converted.
  * This module imports nothing from outside its directory but `errors.ts`, so that every
  * layer can use it.
  */
@@ -20,7 +20,6 @@ import { BACKGROUND } from "./background.ts";
 import { isContext } from "./context.ts";
 import { describe, isPlainObject } from "./describe.ts";
 import { intendedOption, stem } from "./near-miss.ts";
-import { warnConverted } from "./warning.ts";
 
 /** Returns the value to use, or throws `INVALID_ARGUMENT`. `call` and `name` appear in the message. */
 export interface Rule {
@@ -79,16 +78,13 @@ export function rule(expected: string, accepts: (value: unknown) => boolean): Ru
 }
 
 /**
- * Extends `inner` to accept, with one warning, any value that `convert` turns into a valid one.
+ * Extends `inner` to accept any value that `convert` turns into a valid one.
  * @param convert returns undefined for a value that it does not apply to
  */
 export function converting(inner: Rule, convert: (value: unknown) => unknown): Rule {
   return <T>(value: T, call: string, name: string): T => {
     const converted = convert(value);
-    if (converted === undefined) return inner(value, call, name);
-    const valid = inner(converted as T, call, name);
-    warnConverted(call, name, `is ${describe(value)} and is read as ${describe(valid)}: convert it before the call`);
-    return valid;
+    return inner(converted === undefined ? value : (converted as T), call, name);
   };
 }
 
@@ -131,12 +127,11 @@ const NONE = {};
 
 /**
  * Validates `options` against `spec`. Returns a plain copy with the known options that are set, so it can be spread and
- * passed on without a second warning. Of a context, only the signal is read.
+ * passed on. Of a context, only the signal is read.
  * @throws QuorateError `INVALID_ARGUMENT` if an option is invalid, missing or unknown
  */
 export function checkOptions<T extends object>(call: string, options: T | undefined, spec: NoInfer<Spec<T>>): T {
   const isIgnored = isCallbackArgument(options, spec);
-  if (isIgnored) warnConverted(call, "options", `is ${describe(options)} and is ignored: give an object, or nothing`);
   return read(isIgnored ? NONE : (options ?? NONE), spec, call, "options", "") as T;
 }
 
@@ -168,9 +163,8 @@ function read(given: unknown, spec: AnySpec, call: string, name: string, path: s
   for (const [key, check] of fieldsOf(spec)) {
     const given = value[key];
     const isSet = given !== undefined && (given !== null || check.keepsNull);
-    if (check.ignoresFalsy && (given === false || given === 0 || given === "") && !spec[STRICT])
-      warnConverted(call, path + key, `is ${describe(given)} and is ignored: give undefined to leave it out`);
-    else if (isSet || check.required) known[key] = check(given, call, path + key);
+    if (check.ignoresFalsy && (given === false || given === 0 || given === "") && !spec[STRICT]) continue;
+    if (isSet || check.required) known[key] = check(given, call, path + key);
   }
   return known;
 }

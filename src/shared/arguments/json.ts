@@ -1,5 +1,5 @@
 /**
- * Serializes arguments as JSON. A value that would lose its contents is rejected, and any other change causes a warning.
+ * Serializes arguments as JSON. A value that would lose its contents is rejected.
  *
  * Three conventions of `JSON.stringify` are kept, because callers rely on them: `toJSON` is honoured (a `Date` becomes
  * its ISO string), properties that are `undefined` are omitted, and a class instance is written as its fields.
@@ -10,7 +10,7 @@ import { invalidArgument, type Rule } from "./check.ts";
 import { describe, isPlainObject, tagOf } from "./describe.ts";
 import { isExact } from "./exact-json.ts";
 import { accessor, hidesState, survey } from "./survey.ts";
-import { warnConverted, warnOnce } from "./warning.ts";
+import { warnOnce } from "./warning.ts";
 
 interface Loss {
   /** The path from the root value, such as `.items[2].price`. */
@@ -44,7 +44,6 @@ function checkJson<T>(value: T, call: string, name: string, maxBytes: number = M
     throw invalidArgument(`${call}: ${name} is not a JSON value (${located(loss)}): ${loss.remedy}`);
   }
   if ("problem" in found) throw invalidArgument(`${call}: ${name} ${found.problem}; give plain data`);
-  if (loss !== null) warnConverted(call, name, `is changed by JSON (${located(loss)}): ${loss.remedy}`);
   return value;
 }
 

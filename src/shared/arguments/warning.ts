@@ -171,11 +171,6 @@ function catchUp(logger: Logger): void {
   for (const warning of missed) logSafely(logger, "warn", ...warning);
 }
 
-/** Warns once about an argument that has the wrong type but a clear meaning. */
-export function warnConverted(call: string, name: string, conversion: string): void {
-  warnOnce(`${call}: ${name} ${conversion}`, "QUORATE_CONVERTED_ARGUMENT", `${call}: ${name}`);
-}
-
 /** Writes a line to standard error, or to the console outside Node. */
 export function writeError(line: string): void {
   (globalThis as Host).console?.error(line);

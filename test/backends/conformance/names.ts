@@ -5,7 +5,7 @@ import { acquire, assertTaken, EXCLUSIVE, LIMIT } from "./steps.ts";
 
 const NAMES = [
   // Names that a lossy encoding would merge.
-  ["a", "A", "/a", "a/b", "a-b", "a_b", "a.b", "a b", "a+b", "a%2Fb", "\u00e9", "e\u0301"],
+  ["a", "A", "a/b", "a-b", "a_b", "a.b", "a b", "a+b", "a%2Fb", "\u00e9", "e\u0301"],
   // Path, URL and hash tag syntax.
   [".", "..", "a/..", "a/./b", "a?b#c", "%", "a\\b", "*", "{}", "{a}", "}{", "-"],
   [" ", "a\0", "a\r\nb", "日本語🔒", "\uffff", "__proto__"],
@@ -39,6 +39,13 @@ export function names(suite: SuiteContext): void {
       await (await acquire(suite.b, "lock", name)).release(LIMIT);
       if (hasCounters) assert.equal(await suite.b.counter(name).get(LIMIT), BigInt(index + 1));
     });
+  });
+
+  suite.test("lock", "a leading slash makes another name, and is refused where names are paths", async (name) => {
+    await using _held = await acquire(suite.a, "lock", name);
+    const other = async () => await acquire(suite.b, "lock", `/${name}`);
+    if (suite.a.capabilities.backend !== "zookeeper") await (await other()).release(LIMIT);
+    else await assert.rejects(other, { code: "INVALID_ARGUMENT", message: /omit the slash/ });
   });
 
   suite.test("lock", "a lock can be acquired while locks on paths below its name are held", async (name) => {

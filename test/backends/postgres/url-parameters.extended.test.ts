@@ -126,6 +126,7 @@ describe("PostgreSQL connection parameters", { skip: missing(POSTGRES), timeout:
     const cases = [
       [url("ssl=false"), "false"],
       [url("ssl=no-verify"), "true"],
+      [url(`${verified}&sslaccept=strict&supa=base-pooler.x&pool=true&connect_timeout=15`), "true"],
       [url("sslmode=require&uselibpqcompat=true"), "true"],
       [url(`${verified}&channel_binding=require`), "true"],
       [url("channel_binding=prefer&pgbouncer=true&gssencmode=disable&query_timeout=0"), "false"],
@@ -194,7 +195,7 @@ describe("PostgreSQL connection parameters", { skip: missing(POSTGRES), timeout:
   });
 
   test("every other parameter is named, without its value", async () => {
-    const names = `supa sslMode statement_cache_size passfile connect_timeout client_encoding keepalives keepalives_idle
+    const names = `sslMode statement_cache_size passfile connect_timeout client_encoding keepalives keepalives_idle
       keepalives_interval keepalives_count tcp_user_timeout sslcompression sslsni min_protocol_version max_protocol_version
       krbsrvname gsslib gssdelegation replication target_session_attrs load_balance_hosts scram_client_key scram_server_key
       oauth_issuer oauth_client_id oauth_client_secret oauth_scope sslkeylogfile requiressl connection_limit sslaccept

@@ -161,13 +161,12 @@ scenario("adjacent stages read each other's keys", async ({ client }) => {
   }
 });
 
-scenario("the codec of plain values is named, or reported", async ({ client, warned }) => {
+scenario("the codec of plain values must be named", async ({ client }) => {
   const q = client();
-  for (const open of [() => q.queue("a", at(1)), () => q.topic("a", at(1)), () => q.kv.of(at(1).codec)]) {
-    assert.throws(open, { code: "INVALID_ARGUMENT", message: /text or JSON/ });
+  for (const options of [at(1), at(2)]) {
+    for (const open of [() => q.queue("a", options), () => q.topic("a", options), () => q.kv.of(options.codec)])
+      assert.throws(open, { code: "INVALID_ARGUMENT", message: /text or JSON/ });
   }
-  q.queue("unnamed", at(2));
-  assert.match(warned(), /QUORATE_ENCRYPTION_CODEC/);
   assert.throws(() => at(2).codec.decode(Buffer.from("hello")), { code: "NOT_JSON" });
   assert.throws(() => at(2, json()).codec.decode(Buffer.from("hello")), { code: "NOT_JSON" });
   assert.throws(() => at(2).codec.decode(Buffer.from('{"a":')), { code: "NOT_JSON" });

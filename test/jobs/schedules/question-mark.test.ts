@@ -27,7 +27,7 @@ test("a stored schedule with such a pattern keeps running, and can be put again"
   await world.runUntil(q.kv.put(key, value.replace("0 * * * * *", "0 * * * ? *")));
   await put("0 * * * ? *");
   await assert.rejects(put("1 * * * ? *"), REFUSED);
-  q.schedules.run();
+  void q.schedules.run();
   await world.advance(120_000);
   assert.ok((await world.runUntil(q.tasks.type("invoice").counts())).waiting >= 2);
 });

@@ -36,14 +36,14 @@ test("kv.if() accepts an entry from get() as the condition that the key's revisi
   assert.equal((await world.runUntil(q.kv.if(entry).commit())).succeeded, false);
 });
 
-test("a numeric string option is converted to a number, with one warning", async (t) => {
+test("a numeric string option is converted to a number, without a warning", async (t) => {
   const warnings = captureWarnings(t);
   const queue = q.queue("delayed");
   for (const delayMs of ["5000", "6000"]) await world.runUntil(queue.send("v", untyped({ delayMs })));
   const consumer = queue.consumer();
   await assert.rejects(world.runUntil(consumer.receive({ timeoutMs: 4_000 })), { code: "TIMEOUT" });
   assert.equal((await world.runUntil(consumer.receive({ timeoutMs: 4_000 }))).length, 1);
-  assert.deepEqual(warnings, ['queue.send: delayMs is "5000" and is read as 5000: convert it before the call']);
+  assert.deepEqual(warnings, []);
 });
 
 test("submit() can be passed to Array.map(), which calls it with extra arguments", async () => {
@@ -52,10 +52,10 @@ test("submit() can be passed to Array.map(), which calls it with extra arguments
   assert.equal((await world.runUntil(type.length())).waiting, 2);
 });
 
-test("the JSON codec warns once about lossy input such as a Buffer, but rejects a Set, whose contents would be lost", async (t) => {
+test("the JSON codec writes a Buffer as JSON.stringify does, but rejects a Set, whose contents would be lost", async (t) => {
   const warnings = captureWarnings(t);
   assert.equal(json().encode({ b: Buffer.of(1) }), '{"b":{"type":"Buffer","data":[1]}}');
   assert.equal(json().encode([1, undefined, { onDone() {} }]), "[1,null,{}]");
-  assert.match(warnings.join("\n"), /^json codec: value is changed by JSON \(a Buffer at .b\).*$/);
+  assert.deepEqual(warnings, []);
   await assertInvalid(() => json().encode([Buffer.of(1), { ids: new Set([1]) }]), "a Set at [1].ids");
 });

@@ -58,6 +58,15 @@ describe("the chart's values", { skip }, () => {
       assert.doesNotMatch((await render(values)).map(({ kind }) => kind).join(), /Job|Role|Account/);
   });
 
+  it("give the pods of Jobs the podAnnotations, and the bootstrap Job a new name with them", async () => {
+    const podAnnotations = { "sidecar.istio.io/inject": "false" };
+    const ofKind = (objects, wanted) => objects.find(({ kind }) => kind === wanted);
+    const annotated = await render({ podAnnotations, backup: { enabled: true } });
+    for (const { spec } of [ofKind(annotated, "Job"), ofKind(annotated, "CronJob").spec.jobTemplate])
+      assert.deepEqual(spec.template.metadata.annotations, podAnnotations);
+    assert.notEqual(ofKind(annotated, "Job").metadata.name, ofKind(await render({}), "Job").metadata.name);
+  });
+
   it("stay strings when rendered, even if they look like YAML booleans or numbers", async () => {
     const flag = `--initial-cluster-token=${AWKWARD}`;
     const values = { fullnameOverride: "on", extraArgs: [flag], podAnnotations: { no: AWKWARD } };

@@ -88,28 +88,6 @@ for (const [first, second, size, remembered] of [
   });
 }
 
-test("resuming a saga that is older than a barrier's default retention warns", async (t) => {
-  const warn = t.mock.method(process, "emitWarning", () => undefined);
-  const world = new MemoryWorld();
-  const { q, store } = addClient(world);
-  const refuse = () => Promise.reject(refused("no"));
-  const orders = q.sagas.define(
-    "order",
-    saga()
-      .step("a", { run() {}, compensate: refuse })
-      .step("b", { run: refuse }),
-    { uniqueKeys: false },
-  );
-  const run = await world.runUntil(orders.start(null, { id: "42" }));
-  await assert.rejects(world.runUntil(run.result()), { code: "SAGA_STUCK" });
-  assert.equal(warn.mock.callCount(), 0);
-  const later = store.clock.wallClock() + 8 * 86_400_000;
-  t.mock.method(store.clock, "wallClock", () => later);
-  await world.runUntil(orders.operations.retry("42", { by: "operator", reason: "fixed" }));
-  await world.advance(1_000);
-  assert.match(String(warn.mock.calls[0].arguments[0]), /the saga 42 started over a week ago/);
-});
-
 test("the steps of a task that reuses an expired ID have new keys", async () => {
   const world = new MemoryWorld();
   const { q } = addClient(world);

@@ -38,6 +38,9 @@ metadata:
   labels:
     {{- include "quorate.labels" .root | nindent 4 }}
     app.kubernetes.io/component: {{ .job }}
+  {{- with $values.podAnnotations }}
+  annotations: {{ toJson . }}
+  {{- end }}
 spec:
   {{- include "quorate.pod" .root | nindent 2 }}
   restartPolicy: Never

@@ -43,13 +43,16 @@ subjects:
 apiVersion: batch/v1
 kind: Job
 metadata:
-  {{- include "quorate.metadata" (list . (print "-bootstrap-" (toJson $pod | sha256sum | trunc 7))) | nindent 2 }}
+  {{- include "quorate.metadata" (list . (print "-bootstrap-" (print (toJson $pod) (ternary "" (toJson .Values.podAnnotations) (empty .Values.podAnnotations)) | sha256sum | trunc 7))) | nindent 2 }}
 spec:
   template:
     metadata:
       labels:
         {{- include "quorate.labels" . | nindent 8 }}
         app.kubernetes.io/component: bootstrap
+      {{- with .Values.podAnnotations }}
+      annotations: {{ toJson . }}
+      {{- end }}
     spec:
       {{- toYaml $pod | nindent 6 }}
 {{- end }}

@@ -34,6 +34,7 @@ const adapters = new WeakMap<object, SqlClient>();
 
 /**
  * Adapts a Drizzle transaction on `pg` or `postgres.js`: `q.inTransaction(fromDrizzle(trx, sql))`.
+ * Call it first in the transaction: on `pg`, only an adapter that was made before the end refuses later calls.
  * @param sql the export of `drizzle-orm`
  * @throws QuorateError `INVALID_ARGUMENT` for the database object
  */

@@ -1,5 +1,5 @@
 /** Connects to an ensemble, and maps names to the recipes. */
-import { logOf } from "../../../shared/arguments/warning.ts";
+import { invalidArgument } from "../../../shared/arguments/check.ts";
 import type { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import { hasCode, isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import type { Capabilities } from "../../coordination/capabilities.ts";
@@ -129,9 +129,9 @@ export class ZooKeeperBackend implements Backend, Context {
 
   #path(name: string): string {
     if (name.startsWith("/")) {
-      const message =
-        'on ZooKeeper the name "a" is the znode /a, and "/a" is a different name: omit the leading slash to exclude native clients';
-      logOf(this.progress.clock).warnOnce(message, "QUORATE_ZOOKEEPER_NAME");
+      throw invalidArgument(
+        `the name ${JSON.stringify(name)} starts with a slash, and would not exclude native clients of that path: omit the slash, because the name "a" is the znode /a`,
+      );
     }
     return pathOf(this.#settings.chroot, name);
   }

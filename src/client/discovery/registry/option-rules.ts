@@ -4,11 +4,14 @@
 
 import { converting, nested, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { nodeWeight } from "../../placement/placement.ts";
+import { MAX_WEIGHT } from "../../placement/placement.ts";
 import type { InstanceChange, InstanceDescription, InstanceFilter } from "./instance.ts";
 
 export const CHANGE: Spec<InstanceChange> = {
-  weight: nodeWeight,
+  weight: is.numeric(
+    `a number above 0, at most ${MAX_WEIGHT}; to send an instance no calls, use drain()`,
+    (n) => n > 0 && n <= MAX_WEIGHT,
+  ),
   zone: is.string,
   tags: is.listOf(is.string),
   metadata: is.recordOf(is.string),

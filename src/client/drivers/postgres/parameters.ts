@@ -23,14 +23,19 @@ const HONOURED = new Set([
   ...TIMEOUTS,
 ]);
 
-/** The values that ask for what happens anyway. */
+/** The values that ask for what happens anyway, and those in the URLs of providers that are meant for other clients. */
 const SATISFIED = new Map<string, RegExp>([
   ["client_encoding", /^(utf-?8|unicode)$/i],
+  ["connect_timeout", /^\d+$/],
   ["load_balance_hosts", /^disable$/],
   ["pgbouncer", /^true$/],
+  ["pool", /^true$/],
   ["replication", /^(0|false|off|no)$/],
+  // `requirements.ts` refuses `strict` unless the certificate is verified.
+  ["sslaccept", /^(strict|accept_invalid_certs)$/],
   ["sslcompression", /^0$/],
   ["sslsni", /^1$/],
+  ["supa", /^/],
   ["target_session_attrs", /^(any|primary|read-write)$/],
 ]);
 

@@ -32,6 +32,11 @@ const TOMBSTONE_REFUSED = `a tombstone has no value, so it is not encrypted: ${T
 
 /** Returns what a codec's error means for a tombstone, for which `allowPlaintext` alone is no remedy. */
 export function tombstoneError(error: unknown): unknown {
+  if (hasCode(error, "NOT_JSON")) {
+    const message =
+      "it is a tombstone, which has no value to parse as JSON: to handle deletions, use a codec that accepts empty input";
+    return new QuorateError(error.code, error.status, message, { cause: error });
+  }
   if (!isNotEncrypted(error)) return error;
   return new QuorateError("NOT_ENCRYPTED", GrpcStatus.failedPrecondition, TOMBSTONE_REFUSED);
 }

@@ -99,6 +99,7 @@ function parseJwt(options: ReadonlyMap<string, string>, report: Report): JwtSett
     } catch (error) {
       if (hasKeyText(path)) return report(`${option} is the text of a key; save it to a file and give its path`);
       if (text?.trim() === "") return report(`${name} is empty; write the key to it`);
+      if (!isHmac && text?.includes("-\0-\0-\0")) return report(`${name} is UTF-16; save it as UTF-8`);
       const hint = lineEndingHint("the file", text);
       return report(`cannot load ${name} (${(error as Error).message})${hint}; use a readable, unencrypted key file`);
     }

@@ -32,6 +32,10 @@ import type { StepRunner } from "./step-runner.ts";
 const duration: Rule = (ms, call, name) =>
   is.duration(Number.isFinite(ms) ? Math.max(0, ms as number) : ms, call, name) as typeof ms;
 
+const SLEEP_END = is.numeric(
+  "a finite number of milliseconds, 0 or more, or a Date, such as new Date(text)",
+  (ms) => ms >= 0 && ms < Infinity,
+);
 const SLEEP_MS = delayOr("give a Date");
 const TIMEOUT_MS = is.orInfinity(delayOr("give a Date as timeoutAt"));
 
@@ -108,7 +112,7 @@ export class StepMethods {
   ): Promise<unknown> =>
     this.#runner.call("sleep", name, {
       resetsAttempts: options?.resetsAttempts,
-      check: () => (end = isDate(end) ? date(end, "task.sleep", "date") : duration(end, "task.sleep", "ms")),
+      check: () => (end = isDate(end) ? date(end, "task.sleep", "date") : SLEEP_END(end, "task.sleep", "ms")),
       checkNew: () => {
         if (isDate(end)) msUntil(end, this.#now, "task.sleep", "date");
         else SLEEP_MS(end, "task.sleep", "ms");
