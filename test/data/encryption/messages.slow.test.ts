@@ -115,7 +115,7 @@ for (const [kind, handleOf] of Object.entries(KINDS)) {
   });
 
   scenario("a running producer is refused once allowPlaintext is removed", async ({ open, consume }) => {
-    const [producer, lenient] = [open(json()), open(encrypted({ keys: [OLD], allowPlaintext: true }))];
+    const [producer, lenient] = [open(json()), open(encrypted({ keys: [OLD], codec: json(), allowPlaintext: true }))];
     await lenient.send([1], { key: "k" });
     await producer.send([2], { key: "k" });
     assert.deepEqual((await consume(lenient)).map(String), ["1,1", "2,1"]);

@@ -1,4 +1,5 @@
 /** The public calls that need a request before their own, such as a lease grant or a check of settings. */
+import { text } from "../../../src/client/kv/codec.ts";
 import { type CallOptions, type Quorate, saga, tcc } from "../../../src/core.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
 
@@ -14,7 +15,8 @@ export const WRITES: Calls = {
   "send with id": (q, name, o) => q.queue(name).send("1", { id: "a", ...o }),
   "send with debounce": (q, name, o) => q.queue(name).send("1", { debounce, ...o }),
   "send with maxLength": (q, name, o) => q.queue(name, { maxLength: 9 }).send("1", o),
-  "send, encrypted": (q, name, o) => q.queue(name, { codec: encrypted({ keys, allowPlaintext: true }) }).send("1", o),
+  "send, encrypted": (q, name, o) =>
+    q.queue(name, { codec: encrypted({ keys, allowPlaintext: true, plaintextCodec: text }) }).send("1", o),
   sendAll: (q, name, o) => q.queue(name).sendAll(["1", "2"], { key: "k", ...o }),
   publish: (q, name, o) => q.topic(name).publish("1", o),
   publishAll: (q, name, o) => q.topic(name).publishAll(["1", "2"], { key: "k", ...o }),
