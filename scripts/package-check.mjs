@@ -284,9 +284,9 @@ test("TypeScript: the examples compile in a strict ES module project", () => {
   const options =
     "--noEmit --allowImportingTsExtensions --strict --module nodenext --target es2023 --lib es2024,esnext.disposable,dom --types node";
   const files = globSync("examples/**/*.ts", { cwd: app.directory });
-  // Some examples import `pg`, Zod, Drizzle or decimal.js. Only the examples can see these types, so the package's declarations must still do without.
+  // Some examples import `pg`, Zod, Drizzle, decimal.js or csv-parse. Only the examples can see these types, so the package's declarations must still do without.
   mkdirSync(app.path("examples/node_modules/@types"), { recursive: true });
-  for (const name of ["@types/pg", "zod", "drizzle-orm", "decimal.js"])
+  for (const name of ["@types/pg", "zod", "drizzle-orm", "decimal.js", "csv-parse"])
     symlinkSync(join(root, "node_modules", name), app.path(`examples/node_modules/${name}`), "junction");
   const isBilling = (file) => /^examples.billing\b/.test(file);
   app.run(node, [tsc, ...options.split(" "), ...files.filter((file) => !isBilling(file))]);

@@ -1,5 +1,6 @@
 /** Writes and reads the CSV file. */
 import { readFile, writeFile } from "node:fs/promises";
+import { parse } from "csv-parse/sync";
 
 export interface Product {
   readonly sku: string;
@@ -16,11 +17,9 @@ export async function writeCatalogue(file: string, rows: number): Promise<void> 
   await writeFile(file, `sku,category,cents\n${lines.join("")}`);
 }
 
-/** Returns up to `size` products, after the first `offset`. This file has no quoted fields; others need a CSV parser. */
+/** Returns up to `size` products, after the first `offset`. */
 export async function readProducts(file: string, offset: number, size: number): Promise<Product[]> {
-  const lines = (await readFile(file, "utf8")).trimEnd().split("\n").slice(1);
-  return lines.slice(offset, offset + size).map((line) => {
-    const [sku = "", category = "", cents] = line.split(",");
-    return { sku, category, cents: Number(cents) };
-  });
+  const page = { columns: true, bom: true, skip_empty_lines: true, from: offset + 1, to: offset + size } as const;
+  const rows = parse<Record<keyof Product, string>>(await readFile(file), page);
+  return rows.map(({ sku, category, cents }) => ({ sku, category, cents: Number(cents) }));
 }
