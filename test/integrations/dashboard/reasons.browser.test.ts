@@ -12,7 +12,7 @@ import { RunningCommand } from "../../cli/command.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { missing } from "../../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
-import { caller, startDashboard } from "./fixture.ts";
+import { caller, NOW, startDashboard } from "./fixture.ts";
 import { stuckSaga } from "./incident-data.ts";
 
 const options = { skip: missing(CHROMIUM) };
@@ -55,7 +55,14 @@ test("the pages give the reasons for waits and failures", options, async (t) => 
     );
     await using _worker = review.start();
     const handle = await review.submit(null, { id: "r" });
-    await dashboard.call("sendTaskMessage", { type: "review", id: "r", name: "approval", value: "{}", messageId: "m" });
+    await dashboard.call("sendTaskMessage", {
+      type: "review",
+      id: "r",
+      name: "approval",
+      value: "{}",
+      messageId: "m",
+      ...NOW,
+    });
     await page.goto(`${url}#/tasks?type=review&id=r`);
     const notice = page.getByRole("status").filter({ hasText: /Message rejected.*by: Invalid input/ });
     await notice.waitFor();
