@@ -29,12 +29,16 @@ import { checkNewStep, checkStep, runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
 
 /** A duration that is computed from a time in the past is over at once. */
-const duration: Rule = (ms, call, name) =>
-  is.duration(Number.isFinite(ms) ? Math.max(0, ms as number) : ms, call, name) as typeof ms;
+function orPast(rule: Rule): Rule {
+  return (ms, call, name) => rule(Number.isFinite(ms) ? Math.max(0, ms as number) : ms, call, name) as typeof ms;
+}
 
-const SLEEP_END = is.numeric(
-  "a finite number of milliseconds, 0 or more, or a Date, such as new Date(text)",
-  (ms) => ms >= 0 && ms < Infinity,
+const duration = orPast(is.duration);
+const SLEEP_END = orPast(
+  is.numeric(
+    "a finite number of milliseconds, 0 or more, or a Date, such as new Date(text)",
+    (ms) => ms >= 0 && ms < Infinity,
+  ),
 );
 const SLEEP_MS = delayOr("give a Date");
 const TIMEOUT_MS = is.orInfinity(delayOr("give a Date as timeoutAt"));
