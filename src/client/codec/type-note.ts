@@ -178,6 +178,7 @@ export function applyNote(json: unknown, note: TypeNote, reading: Reading): unkn
   if (note.length === 0) return json;
   try {
     const { types, labels, labelled } = partsOf(note);
+    const onRead = failOnRead(reading);
     let [at, toPass] = [0, types[0] ?? -1];
     let [labelAt, toLabel] = [0, labelled[0] ?? -1];
     const visit = (value: unknown): unknown => {
@@ -197,7 +198,7 @@ export function applyNote(json: unknown, note: TypeNote, reading: Reading): unkn
       }
       if (isNoted) value = revive(type, value);
       for (let each = endOfLabels - 1; each > firstLabel; each -= 2)
-        value = withLabel(value, labels[labelled[each] as number] as Label, reading);
+        value = withLabel(value, labels[labelled[each] as number] as Label, reading, onRead);
       return value;
     };
     return visit(json);
@@ -208,9 +209,9 @@ export function applyNote(json: unknown, note: TypeNote, reading: Reading): unkn
   }
 }
 
-function withLabel(value: unknown, label: Label, reading: Reading): unknown {
+function withLabel(value: unknown, label: Label, reading: Reading, onRead: (name: string) => never): unknown {
   if (typeof label === "string") return reading.classes.revive(label, value, reading.description, reading.isLenient);
-  return typeof value === "object" && value !== null ? withLostParts(value, label, failOnRead(reading)) : value;
+  return typeof value === "object" && value !== null ? withLostParts(value, label, onRead) : value;
 }
 
 /** Returns what a read of a lost property calls. */

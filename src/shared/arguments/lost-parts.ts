@@ -16,6 +16,13 @@ const NONE: readonly string[] = [];
 const PROBED = ["then", "toJSON"];
 const inherited = new WeakMap<object, readonly string[]>();
 
+/** Holds what a read of an object's lost property calls. */
+const ON_READ = Symbol("onLostRead");
+/** Rows that share their accessors also share a hidden class. With their own, each takes 2 KB. */
+const accessors = new Map<string, PropertyDescriptor>();
+/** The names in an error's data can be any text. */
+const MAX_ACCESSORS = 4_096;
+
 /** Returns the names of the properties that a value had already lost when it was read. */
 export function lostPartsOf(value: object): readonly string[] {
   const names = (value as { readonly [NOT_STORED]?: readonly string[] })[NOT_STORED];
@@ -29,14 +36,30 @@ export function withLostParts<Target extends object>(
   onRead: (name: string) => unknown = () => undefined,
 ): Target {
   const lost = names.filter((name) => !(name in target));
-  for (const name of lost) {
-    const set = (value: unknown): void =>
-      void Object.defineProperty(target, name, { value, enumerable: true, writable: true, configurable: true });
-    Reflect.defineProperty(target, name, { get: () => onRead(name), set, configurable: true });
-  }
-  if (lost.length > 0)
-    Reflect.defineProperty(target, NOT_STORED, { value: [...lostPartsOf(target), ...lost], configurable: true });
+  if (lost.length === 0) return target;
+  const earlier = lostPartsOf(target);
+  const all = earlier.length === 0 && lost.length === names.length ? names : [...earlier, ...lost];
+  for (const name of lost) Reflect.defineProperty(target, name, accessorOf(name));
+  Reflect.defineProperty(target, NOT_STORED, { value: all, configurable: true });
+  Reflect.defineProperty(target, ON_READ, { value: onRead, configurable: true });
   return target;
+}
+
+function accessorOf(name: string): PropertyDescriptor {
+  const known = accessors.get(name);
+  if (known !== undefined) return known;
+  const accessor = {
+    get(this: { [ON_READ](name: string): unknown }): unknown {
+      return this[ON_READ](name);
+    },
+    set(this: object, value: unknown): void {
+      Object.defineProperty(this, name, { value, enumerable: true, writable: true, configurable: true });
+    },
+    configurable: true,
+  };
+  if (accessors.size >= MAX_ACCESSORS) accessors.clear();
+  accessors.set(name, accessor);
+  return accessor;
 }
 
 /** Returns the names of the getters that an instance has from its classes, or hides from enumeration. It calls none. */

@@ -72,6 +72,17 @@ test("a lost getter is hidden, can be assigned, and is noted only if the JSON la
   assert.equal(encode(new Payment(1), json()), '{"status":1}');
 });
 
+test("rows share the accessor of a lost getter, and each reports a read to its own reader", () => {
+  const readers: string[] = [];
+  const stored = valueOf({ value: encode(new Payment("paid")) });
+  const [first, second] = ["first", "second"].map((name) => codecOf().revive(stored, name, () => readers.push(name)));
+  assert.deepEqual(...[first, second].map((row) => Object.getOwnPropertyDescriptor(row, "declined")));
+  assert.throws(() => new Proxy(second, {}).declined, /"declined" in second/);
+  first.declined = false;
+  assert.throws(() => second.declined, /"declined" in second/);
+  assert.deepEqual(readers, ["second", "second"]);
+});
+
 test("a subclass arrives as its registered class, without its own getters", () => {
   class Gift extends Box {
     get isWrapped() {
