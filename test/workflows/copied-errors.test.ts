@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
+import pino from "pino";
 import { ZodError, z } from "zod";
 import { encrypted } from "../../src/encryption/index.ts";
 import { NonRetryableError, QuorateError, SnoozeError, snooze } from "../../src/index.ts";
@@ -266,6 +267,24 @@ test("the items of a validation error keep their message and type, and no other 
   const { value, stored } = await caught(thrown, ({ errors }) => errors.map(({ message, type }) => [message, type]));
   assert.deepEqual([value, stored.includes("planted")], [Array(12).fill(["invalid", "notNull Violation"]), false]);
   await assertLost(thrown, ({ errors }) => errors[0].path, "error.errors[0].path");
+});
+
+test("a logger can read a list of errors whose items keep no field, in a thrown and in a returned error", async () => {
+  class Violation {
+    readonly property = "email";
+    readonly target = new Map();
+  }
+  const error = new AggregateError([new Violation(), new Response("")], "invalid");
+  const log = (err) => (pino({}, { write: () => undefined }).error({ err }), inspect(err), err.errors.length);
+  assert.equal((await caught(error, log)).value, 2);
+  await assertLost(error, ({ errors }) => errors[0].property, "error.errors[0].property");
+  await assertLost(new AggregateError([new Map([[1, 2]])]), ({ errors }) => errors[0], "error.errors");
+  const returned = (read) => setUpHandler().resultOf((_, task) => task.step("check", () => error).then(read));
+  assert.equal(await returned(log), 2);
+  await assert.rejects(
+    returned(({ errors }) => errors[0].property),
+    /"property" .* was not stored/,
+  );
 });
 
 test("a lost list of errors, cause or getter of a response is not read in a shortened form, but can be printed", async () => {

@@ -9,6 +9,7 @@ import {
   isCredentialList,
   isHeaders,
   isWithheld,
+  keepsEmptyItem,
   keepsHeader,
   RESPONSE_FIELD,
   scalarJsonOf,
@@ -79,7 +80,7 @@ class Filter {
     }
   }
 
-  #value(name: string, value: unknown): unknown {
+  #value(name: string, value: unknown, listName = ""): unknown {
     if (--this.#freeParts < 0 || typeof value === "function" || typeof value === "symbol") return LOST;
     if (typeof value === "string") return holdsCredential(name, value, true) ? LOST : value;
     if (typeof value !== "object" || value === null) return value;
@@ -87,13 +88,13 @@ class Filter {
     if (isCredentialList(name, value)) return LOST;
     this.#ancestors.push(value);
     try {
-      return this.#object(name, value);
+      return this.#object(name, value, listName);
     } finally {
       this.#ancestors.pop();
     }
   }
 
-  #object(name: string, value: object): unknown {
+  #object(name: string, value: object, listName: string): unknown {
     if (isError(value)) return this.#error(value);
     const registered = this.#classes?.find(value);
     if (registered !== undefined) return this.#isWhole(name, jsonOfInstance(registered, value), value) ? value : LOST;
@@ -101,13 +102,13 @@ class Filter {
     const scalar = scalarJsonOf(value);
     if (scalar !== undefined) return this.#value(name, scalar);
     if (Array.isArray(value)) {
-      const items = value.length > this.#freeParts ? [LOST] : Array.from(value, (item) => this.#value("", item));
+      const items = value.length > this.#freeParts ? [LOST] : Array.from(value, (item) => this.#value("", item, name));
       return items.includes(LOST) ? LOST : items;
     }
     if (ArrayBuffer.isView(value)) return LOST;
     const [names, isPlain] = [Object.keys(value), isPlainObject(value)];
     const kept = names.filter((key) => (isHeaders(name) ? keepsHeader(key) : isPlain || RESPONSE_FIELD.test(key)));
-    if (kept.length === 0 && !isPlain) return LOST;
+    if (kept.length === 0 && !isPlain && !keepsEmptyItem(listName, value)) return LOST;
     const others = isPlain ? lostPartsOf(value) : [...names, ...gettersOf(value)];
     return this.copy(
       value,

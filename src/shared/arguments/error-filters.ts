@@ -44,6 +44,14 @@ export function keepsHeader(name: string): boolean {
   return RESPONSE_HEADER.test(name) || !SUSPECT_HEADER.test(name);
 }
 
+/**
+ * Whether an instance in an array of this name is kept although it loses every field. Loggers read the `errors` of any
+ * error, so one such item must not lose the list. A collection would seem empty.
+ */
+export function keepsEmptyItem(listName: string, item: object): boolean {
+  return listName === "errors" && !(Symbol.iterator in item);
+}
+
 /** Returns the string or number that an instance such as a decimal gives as its JSON. A URL may hold a credential. */
 export function scalarJsonOf(value: object): string | number | undefined {
   try {

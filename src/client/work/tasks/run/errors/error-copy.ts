@@ -14,6 +14,7 @@ import {
   isCredentialList,
   isHeaders,
   isWithheld,
+  keepsEmptyItem,
   keepsHeader,
   REQUEST_FIELD,
   RESPONSE_FIELD,
@@ -187,7 +188,7 @@ class Copier {
     return { fields: copied, lost, unnamed, ...(withInstances.length > 0 && { withInstances }) };
   }
 
-  #value(name: string, value: unknown): ValueCopy | null {
+  #value(name: string, value: unknown, listName = ""): ValueCopy | null {
     if (!this.#take(name.length + 24)) return null;
     if (value === undefined) return ["undefined"];
     // It repeats the message, and `zod-error.ts` replaces it.
@@ -210,10 +211,10 @@ class Copier {
     if (Array.isArray(value)) {
       // The items of a validation error are instances, which keep their message and type.
       if (name !== "errors" && !value.every(isError) && !this.#isData(name, value)) return null;
-      const elements = value.map((element) => this.#value("", element));
+      const elements = value.map((element) => this.#value("", element, name));
       return elements.every((element) => element !== null) ? ["array", elements] : null;
     }
-    return this.#response(name, value);
+    return this.#response(name, value, listName);
   }
 
   /** `fromJSON` needs all of the JSON, so an instance with a credential is lost whole. */
@@ -231,7 +232,7 @@ class Copier {
     return ["error", { ...head, details: this.#details(error, errorFields(error, message)) }];
   }
 
-  #response(name: string, object: object): ValueCopy | null {
+  #response(name: string, object: object, listName: string): ValueCopy | null {
     if (ArrayBuffer.isView(object)) return null;
     const tag = Object.prototype.toString.call(object);
     if (tag === "[object Headers]") {
@@ -252,7 +253,7 @@ class Copier {
     // What is plain data apart from its credentials loses only those.
     const isAllAllowed = this.#isData(name, object);
     const copy = this.#object(object, fields, (field) => isAllAllowed || isAllowed(field));
-    if (copy.fields.length === 0 && !isAllAllowed) return null;
+    if (copy.fields.length === 0 && !isAllAllowed && !keepsEmptyItem(listName, object)) return null;
     return ["object", isPlain(object) ? copy : { ...copy, unnamed: "any" }];
   }
 
