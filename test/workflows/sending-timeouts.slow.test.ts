@@ -138,12 +138,12 @@ test("a plain sleep neither waits for a delivery nor looks for one, and nor does
 });
 
 /** Leaves the workflow "o" failed. After a retry, it takes the messages that `options` lets it wait for. */
-async function failed(options) {
-  const fixture = setUp();
+async function failed(options, typeOptions) {
+  const fixture = setUp(1, typeOptions);
   const { world, run, orders, newClient } = fixture;
   const { store } = newClient();
   let isDown = true;
-  const worker = new Quorate(store).tasks.type("order").work(async (_, task) => {
+  const worker = new Quorate(store).tasks.type("order", typeOptions).work(async (_, task) => {
     await task.step("mail", () => {
       if (isDown) throw new NonRetryableError("down");
     });
@@ -216,3 +216,28 @@ test("a message fails once its failed workflow is removed", async (t) => {
   await world.advance(2_000);
   assert.equal((await run(sending.status())).state, "failed");
 });
+
+const ENDINGS = {
+  "is removed after a minute": [MINUTE, ({ run, order }) => run(order.remove())],
+  "is removed after hours": [5 * HOUR, ({ run, order }) => run(order.remove())],
+  "has expired": [MINUTE, ({ world }) => world.advance(HOUR / 2), { keepMs: 20 * MINUTE }],
+};
+
+for (const [name, [waitMs, end, typeOptions]] of Object.entries(ENDINGS)) {
+  test(`the messages for a failed workflow that ${name} do not reach a new one with its ID`, async (t) => {
+    warningsIn(t);
+    t.mock.method(console, "error", () => undefined);
+    const fixture = await failed(undefined, typeOptions);
+    const { world, run, orders, send } = fixture;
+    const stale = [];
+    for (let n = 0; n < 20; n++) stale.push(await send("o", `stale ${n}`));
+    await world.advance(waitMs);
+    await end(fixture);
+    const next = await run(orders.submit(null, { id: "o" }));
+    assert.equal(next.duplicate, false);
+    await send("o", "new");
+    for (const each of stale) await assert.rejects(run(each.result()), /failed task "o" .* was removed or has expired/);
+    await run(stale[7].retry());
+    assert.deepEqual(await run(next.result()), ["new", "stale 7"]);
+  });
+}

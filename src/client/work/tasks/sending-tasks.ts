@@ -20,6 +20,7 @@ import { identifier } from "../../kv/names.ts";
 import type { Staging } from "../../kv/staging.ts";
 import { clusterContext } from "../../session/cluster-context.ts";
 import { markNonRetryable, NonRetryableError } from "../handlers/non-retryable.ts";
+import { failIfRecipientIsGone } from "./admin/changes/stale-deliveries.ts";
 import { checkMessageKeys } from "./admin/messages/key-check.ts";
 import {
   checkMessageValue,
@@ -47,7 +48,8 @@ export interface TransactionMessageOptions extends CallOptions {
   readonly labels?: TaskLabels;
 }
 
-type Progress = "sending" | "sent";
+/** `waiting` means that the task has found its recipient failed. */
+type Progress = "sending" | "waiting" | "sent";
 type SendingHandler = (input: SendingInput, task: RunningTask<Progress>) => Promise<TaskMessageSent>;
 
 const CALL = "tx.send";
@@ -144,6 +146,11 @@ async function deliver(
   // This counts the attempt, so that the next one reads the checkpoint, and the task's end deletes it.
   if (task.state === null) await task.checkpoint("sending");
   const { store, type } = recipient;
+  if (task.state === "waiting") {
+    using ctx = clusterContext(store, { signal: task.signal, timeoutMs: SEND_TIMEOUT_MS });
+    const reason = await failIfRecipientIsGone(recipient, sending, { id: task.id, recipientId: taskId }, ctx);
+    if (reason !== null) throw new NonRetryableError(reason);
+  }
   const receipt = {
     key: sending.keys.checkpoint(task.id),
     value: SENT,
@@ -174,6 +181,7 @@ async function deliver(
         throw error;
       }
       if (record?.state !== "failed") snooze(MIN_CHECK_MS);
+      if (task.state !== "waiting") await task.checkpoint("waiting");
       if (waitedMs >= REPORTED_MS) {
         const problem = `${CALL}: the message ${JSON.stringify(name)} waits for ${target}, which has failed: retry or remove that task`;
         logOf(store.clock).warnOnce(problem, "QUORATE_NO_PROGRESS", `failed recipient ${type}`, fields);

@@ -27,7 +27,7 @@ import { changeOf, changeTasks, readTasks, type TaskChange } from "../../store/s
 import type { TaskTypeContext } from "../../store/type-context.ts";
 
 /** Each message can have 256 KiB. */
-const PAGE = 16;
+export const PAGE = 16;
 /** How long a wake-up waits for a running delivery, which may have read the workflow's earlier state. */
 const MAX_RUNNING_MS = 2_000;
 const RUNNING_CHECK_MS = 20;
@@ -157,7 +157,7 @@ async function endSnoozes(
 }
 
 /** Returns undefined if the task will fail without a delivery, or has just ended. */
-async function readDelivery(
+export async function readDelivery(
   sending: TaskTypeContext,
   { key, value }: Pick<KeyValue, "key" | "value">,
   ctx: OperationContext,
