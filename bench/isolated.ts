@@ -63,7 +63,9 @@ function sandboxed(concurrency: number): Subject {
   const connection = { host: "127.0.0.1", port: redis.port };
   const queue = new bull.Queue(`bench-${++queues}`, { connection });
   const worker = new bull.Worker(queue.name, JOB, { connection, concurrency });
-  const close = async (): Promise<void> => void (await Promise.all([worker.close(), queue.close()]));
+  const close = async (): Promise<void> => {
+    await Promise.all([worker.close(), queue.close()]);
+  };
   return { worker, queue, submit: (jobs) => queue.addBulk(jobs), [Symbol.asyncDispose]: close };
 }
 

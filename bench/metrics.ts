@@ -59,7 +59,7 @@ async function tasksPerSecond(mode: Mode): Promise<number> {
 console.log(describeEnvironment());
 for (const mode of MODES) await tasksPerSecond(mode);
 const rounds: Record<Mode, number>[] = [];
-for (const endsAt = performance.now() + 1_000 * seconds; performance.now() < endsAt; ) {
+for (const endsAt = performance.now() + 1_000 * seconds; performance.now() < endsAt;) {
   const round = { off: 0, monitor: 0, sdk: 0 };
   const first = rounds.length % MODES.length;
   for (const mode of [...MODES.slice(first), ...MODES.slice(0, first)]) round[mode] = await tasksPerSecond(mode);

@@ -80,7 +80,7 @@ async function survives(cluster: ClusterUnderTest, { id, keys, valueBytes, guard
   // Finds the sustainable rate. A closed-loop run underestimates it, because pipelined requests are cheaper, so the
   // loop raises the rate until the cluster falls behind.
   let sustained = await throughput({ ...closedLoop, workload: guarded ? "guarded" : "put" });
-  for (let tried = 0; sustained >= 0.9 * tried; ) {
+  for (let tried = 0; sustained >= 0.9 * tried;) {
     tried = 3 * sustained;
     sustained = Math.max(sustained, await throughput({ ...openLoop, rate: tried, seconds: 1 }));
   }

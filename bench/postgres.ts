@@ -65,7 +65,9 @@ async function runOnce(workload: Workload, subject: Subject, count: number): Pro
   await using database = await newDatabase();
   await using clients = new AsyncDisposableStack();
   const connect = async (): Promise<Client> =>
-    clients.adopt(await subject.connect(database.url), async (client) => void (await client.close()));
+    clients.adopt(await subject.connect(database.url), async (client) => {
+      await client.close();
+    });
   return await workload.run(connect, database, count);
 }
 

@@ -117,7 +117,9 @@ async function runAlternating(
     for (const method of methods) {
       const write = method.of(stores);
       if (write === null) continue;
-      const loops = Array.from({ length: count }, (_, row) => async () => void (await write(row)));
+      const loops = Array.from({ length: count }, (_, row) => async () => {
+        await write(row);
+      });
       const sample = await measureLoops(loops, seconds);
       runs.set(method, [...(runs.get(method) ?? []), sample]);
       console.error(

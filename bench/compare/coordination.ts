@@ -62,7 +62,10 @@ function redlocks(clients: number) {
   return async (setup: Setup): Promise<Callers> => {
     const redis = await startRedis(setup);
     const connected = await Promise.all(times(clients, () => connectRedlock(redis.url)));
-    for (const client of connected) setup.resources.defer(async () => void (await client.close()));
+    for (const client of connected)
+      setup.resources.defer(async () => {
+        await client.close();
+      });
     return { servers: [redis.process], operations: connected.map(({ cycle }) => cycle) };
   };
 }
@@ -80,7 +83,7 @@ const leaderChange: Workload = {
     let leadership = await leading.campaign("");
     return async (seconds) => {
       const latencies: number[] = [];
-      for (const end = performance.now() + 1_000 * seconds; performance.now() < end; ) {
+      for (const end = performance.now() + 1_000 * seconds; performance.now() < end;) {
         const elected = waiting.campaign("");
         while ((await waiting.status()).length < 2) await delay(1);
         await delay(SETTLE_MS);

@@ -43,7 +43,12 @@ async function underSteadyLoad(setup: Setup): Promise<Run> {
   const subject = queueSubject(cluster.endpoints, setup.build.library);
   let [sent, handled] = [0, 0];
   const sender = resources.adopt(await subject.sender("steady"), (opened) => opened.close());
-  resources.adopt(await subject.worker("steady", 32, async () => void handled++), (worker) => worker.close());
+  resources.adopt(
+    await subject.worker("steady", 32, async () => {
+      handled++;
+    }),
+    (worker) => worker.close(),
+  );
   const failures: unknown[] = [];
   const rss: number[] = [];
   const startedAt = performance.now();

@@ -32,7 +32,9 @@ function quorateBranch(service: string, pool: pg.Pool): RequestListener {
   const handler = participantHandler(postgres(service, pool), {
     secret: SECRET,
     basePath: "/xa",
-    work: async (db, { body }) => void (await db.query(UPDATE, body as number[])),
+    work: async (db, { body }) => {
+      await db.query(UPDATE, body as number[]);
+    },
   });
   return nodeListener(handler);
 }
@@ -42,7 +44,10 @@ function dtmBranch(url: string, pool: pg.Pool): RequestListener {
   const serve = async (request: IncomingMessage, body: string): Promise<void> => {
     const { gid, branch_id, op } = Object.fromEntries(new URL(request.url ?? "", url).searchParams);
     const xid = pg.escapeLiteral(`${gid}-${branch_id}`);
-    if (op !== undefined) return void (await pool.query(`${op === "commit" ? "COMMIT" : "ROLLBACK"} PREPARED ${xid}`));
+    if (op !== undefined) {
+      await pool.query(`${op === "commit" ? "COMMIT" : "ROLLBACK"} PREPARED ${xid}`);
+      return;
+    }
     const db = await pool.connect();
     await db.query("BEGIN");
     await db.query("INSERT INTO barrier VALUES ($1, $2, 'action') ON CONFLICT DO NOTHING", [gid, branch_id]);

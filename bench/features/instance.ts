@@ -35,7 +35,9 @@ async function run(size: number): Promise<void> {
     await work();
     await report({ type: "end", row, items, ms: performance.now() - from, commits: await engine.commits() });
   };
-  await engine.run(Math.ceil(WARM_UP_SHARE * size), async (_row, _items, work) => void (await work()));
+  await engine.run(Math.ceil(WARM_UP_SHARE * size), async (_row, _items, work) => {
+    await work();
+  });
   await engine.run(size, measure);
   process.send?.({ type: "done" } satisfies Progress);
 }

@@ -74,7 +74,7 @@ interface BullMq {
 export const bullMq: Subject = {
   name: "BullMQ",
   async connect(connectionString) {
-    const library = await load<BullMq>("bullmq-postgres");
+    const library = await load<BullMq>("bullmq");
     const { Queue, Worker } = library.withBackend(library.createPostgresBackend);
     const queue = new Queue(QUEUE, { connection: { connectionString, migrate: true } });
     await queue.waitUntilReady();
@@ -171,7 +171,9 @@ export const pgBoss: Subject = {
           payloads.map((data) => ({ data })),
         ),
       work: (_concurrency, handle) =>
-        boss.work(QUEUE, options, async (jobs) => void (await Promise.all(jobs.map(({ data }) => handle(data))))),
+        boss.work(QUEUE, options, async (jobs) => {
+          await Promise.all(jobs.map(({ data }) => handle(data)));
+        }),
       isDrained: async (sql) => (await sql("SELECT FROM pgboss.job WHERE state < 'completed' LIMIT 1")).length === 0,
       close: () => boss.stop(),
     };

@@ -40,8 +40,12 @@ export async function bullSubject(port: number, keepResults: boolean): Promise<S
       const jobs = new Queue(queue, options);
       await jobs.waitUntilReady();
       return {
-        send: async (work) => void (await jobs.add("job", work)),
-        sendAll: async (payloads) => void (await jobs.addBulk(payloads.map((data) => ({ name: "job", data })))),
+        send: async (work) => {
+          await jobs.add("job", work);
+        },
+        sendAll: async (payloads) => {
+          await jobs.addBulk(payloads.map((data) => ({ name: "job", data })));
+        },
         close: () => jobs.close(),
       };
     },

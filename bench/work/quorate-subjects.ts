@@ -14,8 +14,12 @@ export function queueSubject(endpoint: Endpoints, { connect, json }: typeof libr
       const q = await connect(endpoint, CONNECT_OPTIONS);
       const messages = q.queue(queue, { codec });
       return {
-        send: async (work) => void (await messages.send(work)),
-        sendAll: async (payloads) => void (await messages.sendAll(payloads)),
+        send: async (work) => {
+          await messages.send(work);
+        },
+        sendAll: async (payloads) => {
+          await messages.sendAll(payloads);
+        },
         close: () => q.close(),
       };
     },
@@ -45,10 +49,15 @@ export const workSingly =
 
 /** Runs one whole batch at a time, whatever the concurrency. */
 export const workInBatches: StartWorker = (type, _concurrency, handle) =>
-  type.workBatch(async (tasks) => void (await Promise.all(tasks.map(({ input }) => handle(input)))), {
-    size: BATCH_SIZE,
-    concurrency: 1,
-  });
+  type.workBatch(
+    async (tasks) => {
+      await Promise.all(tasks.map(({ input }) => handle(input)));
+    },
+    {
+      size: BATCH_SIZE,
+      concurrency: 1,
+    },
+  );
 
 /** Creates the subject for Quorate's tasks. Unlike a message, each task stores its result. */
 export function taskSubject(
@@ -61,8 +70,12 @@ export function taskSubject(
       const q = await connect(endpoint, CONNECT_OPTIONS);
       const type = q.tasks.type<Payload, void>(queue);
       return {
-        send: async (work) => void (await type.submit(work)),
-        sendAll: async (payloads) => void (await type.submitAll(payloads.map((input) => ({ input })))),
+        send: async (work) => {
+          await type.submit(work);
+        },
+        sendAll: async (payloads) => {
+          await type.submitAll(payloads.map((input) => ({ input })));
+        },
         close: () => q.close(),
       };
     },

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { splitWords, unquoteGo } from "./go-quote.ts";
 
 test("decodes Go escape sequences into bytes", () => {
@@ -38,9 +38,9 @@ test("splits a line into bare and quoted words, and rejects an unterminated quot
   assert.throws(() => splitWords("put k 'open"), /unterminated quote/);
 });
 
-test("words quoted with JSON.stringify round-trip through splitWords", () => {
+test("words quoted with JSON.stringify round-trip through splitWords", async () => {
   const word = fc.string({ unit: fc.constantFrom(..."ab \t\n\"'\\".split("")) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(word), (words) => {
       assert.deepEqual(splitWords(words.map((one) => JSON.stringify(one)).join(" ")), words);
     }),

@@ -1,10 +1,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseExactJson } from "./json-input.ts";
 
-test("everything that JSON.stringify writes is accepted", () => {
-  fc.assert(
+test("everything that JSON.stringify writes is accepted", async () => {
+  await fc.assert(
     fc.property(fc.json(), (text) => assert.deepEqual(parseExactJson(text, "input", assert.fail), JSON.parse(text))),
   );
 });

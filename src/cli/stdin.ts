@@ -4,8 +4,7 @@ import { isatty } from "node:tty";
 import { ExitWith, exitCodeOfSignal } from "./failure.ts";
 
 export type StdinSource =
-  | { readonly kind: "terminal" | "pipe" | "socket" | "device" }
-  | { readonly kind: "file"; readonly size: number };
+  { readonly kind: "terminal" | "pipe" | "socket" | "device" } | { readonly kind: "file"; readonly size: number };
 
 export interface StdinControl {
   source(): StdinSource;

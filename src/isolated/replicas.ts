@@ -35,14 +35,7 @@ interface Ready {
 
 /** `error` marks the copy of an error's fields, and `opaque` an instance that cannot be kept, with its class. */
 export type Substitute =
-  | "function"
-  | "symbol"
-  | "promise"
-  | "error"
-  | `opaque ${string}`
-  | Unreadable
-  | Instance
-  | Ready;
+  "function" | "symbol" | "promise" | "error" | `opaque ${string}` | Unreadable | Instance | Ready;
 
 export interface Replica {
   readonly value: unknown;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { COUNTER_RECORD } from "./counter-record.ts";
 import { decodeVersion, parseKey, versionOf } from "./layout.ts";
 import { MAP_RECORD } from "./map-record.ts";
@@ -28,8 +28,8 @@ for (const [name, format, record] of [
   const encode = (each) => format.encode(each);
   const decode = (stored) => format.decode(stored);
 
-  test(`${name} records merge to the same bytes in any order, and any number of times`, () => {
-    fc.assert(
+  test(`${name} records merge to the same bytes in any order, and any number of times`, async () => {
+    await fc.assert(
       fc.property(record, record, record, (a, b, c) => {
         assert.equal(encode(merge(a, b)), encode(merge(b, a)));
         assert.equal(encode(merge(merge(a, b), c)), encode(merge(a, merge(b, c))));
@@ -39,8 +39,8 @@ for (const [name, format, record] of [
     );
   });
 
-  test(`${name} record is decoded whole, or not at all`, () => {
-    fc.assert(
+  test(`${name} record is decoded whole, or not at all`, async () => {
+    await fc.assert(
       fc.property(record, fc.nat(), (each, cut) => {
         const stored = encode(each);
         assert.equal(encode(decode(stored)), stored);

@@ -45,10 +45,9 @@ test("a compiled module has batch handlers, a logger and a hook, and its spans a
   const running = worker(
     "compiled.cjs",
     `Object.defineProperty(exports, "__esModule", { value: true });
-    const sdk = require(${JSON.stringify(join(import.meta.dirname, "../../node_modules/@opentelemetry/sdk-trace-node"))});
+    const sdk = require(${JSON.stringify(join(import.meta.dirname, "../integrations/telemetry/tracing.ts"))});
     const exporter = { export(spans, done) { for (const { name } of spans) console.log(name); done({ code: 0 }); } };
-    const spanProcessors = [new sdk.BatchSpanProcessor(exporter, { scheduledDelayMillis: 1e6 })];
-    new sdk.NodeTracerProvider({ spanProcessors }).register();
+    sdk.registerUnflushedTracing(exporter);
     const log = (_, message) => console.log("own:", message);
     exports.quorateWorker = { logger: { debug: log, info: log, warn: log, error: log }, shutdown: () => console.log("hook") };
     const handler = (tasks) => tasks.forEach((task) => task.complete(task.input * tasks.length));

@@ -128,9 +128,15 @@ test("a task's own limit of one attempt is not used by a claim alone", async () 
   await world.runUntil(type.submitAll(numbers(4).map((input) => ({ input, attempts: 1 }))));
   const { q, process } = addClient(world);
   const runs = [];
-  q.tasks
-    .type("job")
-    .work((input) => void (runs.length === 0 && (runs.push(input), process.kill())), { concurrency: 4 });
+  q.tasks.type("job").work(
+    (input) => {
+      if (runs.length === 0) {
+        runs.push(input);
+        process.kill();
+      }
+    },
+    { concurrency: 4 },
+  );
   await world.advance(1_000);
   type.work((input) => void runs.push(input));
   await world.advance(10_000);
@@ -155,7 +161,12 @@ test("tasks with one attempt that wait to start do not bunch up beyond perKey.ra
   const starts = [];
   store.faults.latencyMs = () => 10;
   await world.runUntil(type.submitAll(numbers(200).map(() => ({ input: "other" }))));
-  type.work((input) => void (input === "limited" && starts.push(store.clock.now())), { concurrency: 300 });
+  type.work(
+    (input) => {
+      if (input === "limited") starts.push(store.clock.now());
+    },
+    { concurrency: 300 },
+  );
   await world.advance(500);
   await world.runUntil(type.submitAll(numbers(12).map(() => ({ input: "limited", key: "tenant" }))));
   await world.advance(30_000);

@@ -336,7 +336,9 @@ test("with sharedStarts, a crash repeats no task, and fails at most `concurrency
   const { q, process } = addClient(world);
   const ran = [];
   const options = { concurrency: 4, sharedStarts: true };
-  KINDS.tasks(q, { attempts: 1 }).work((value) => void (ran.length < 1 && ran.push(value) && process.kill()), options);
+  KINDS.tasks(q, { attempts: 1 }).work((value) => {
+    if (ran.length < 1 && ran.push(value)) process.kill();
+  }, options);
   await world.advance(1_000);
   subject.work((value) => void ran.push(value), options).on("failed", () => undefined);
   await world.advance(12_000);

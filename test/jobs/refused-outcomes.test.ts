@@ -62,7 +62,9 @@ for (const [name, isRefused] of [
     const { world, worker, producer, fault, wait } = setUp(t, isRefused);
     let refunds = 0;
     const handler = async (_, task) => {
-      task.onCancel("refund", () => void refunds++);
+      task.onCancel("refund", () => {
+        refunds++;
+      });
       await task.call("seat", worker.q.tasks.type("seat"), null);
     };
     worker.q.tasks.define(name, handler, { attempts: 2 }).start();

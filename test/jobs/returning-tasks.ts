@@ -106,12 +106,15 @@ export const WAYS = {
     runnable: ({ handle }) => handle.result().catch(() => handle.retry()),
   },
   "resumed key": {
-    before: async ({ type, key, store }) =>
-      void (await type.setLimits(key, { pausedUntil: store.clock.wallClock() + DELAY_MS })),
+    before: async ({ type, key, store }) => {
+      await type.setLimits(key, { pausedUntil: store.clock.wallClock() + DELAY_MS });
+    },
     runnable: inDelay,
   },
   "rate window": {
-    before: async ({ type, key }) => void (await type.setLimits(key, { rate: { limit: 1, windowMs: 2_000 } })),
+    before: async ({ type, key }) => {
+      await type.setLimits(key, { rate: { limit: 1, windowMs: 2_000 } });
+    },
     run: () => fail(new Error("at once")),
     runnable: ({ sleep }) => sleep(2_000),
   },

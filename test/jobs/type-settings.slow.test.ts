@@ -163,7 +163,9 @@ test("workers that keep differing warn once, and the record returns when a canar
 test("workers that come and go do not hide a difference for ever", async () => {
   const { world, start, warnings } = setUp();
   const { worker } = await start({ attempts: 1 });
-  await world.runUntil(Promise.all([worker.pause(), (await start()).worker.pause()]));
+  const paused = worker.pause();
+  const second = await start();
+  await world.runUntil(Promise.all([paused, second.worker.pause()]));
   for (let round = 0; round < 19; round++) {
     assert.deepEqual(warnings, []);
     await (await start()).stop();

@@ -60,7 +60,10 @@ test("a refund does not reach a later window", async () => {
   const { world, run, define, pause } = setUp();
   let served = 0;
   const handler = async (input) => {
-    if (input !== "slow") return void served++;
+    if (input !== "slow") {
+      served++;
+      return;
+    }
     await pause(12_000);
     unavailable("busy", { scope: "task", retryAfterMs: DAY_MS });
   };

@@ -64,7 +64,7 @@ for (const settle of ["retry", "snooze"]) {
         await queue.send("runs again", { key: "other" });
         await using consumer = queue.consumer();
         let running;
-        for (let isWaiting = false; !isWaiting || running === undefined; ) {
+        for (let isWaiting = false; !isWaiting || running === undefined;) {
           const [message] = await consumer.receive({ max: 1 });
           if (message.value === "runs again") {
             if (message.attempt === 1) await message.retry({ delayMs: 10 });

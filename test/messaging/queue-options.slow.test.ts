@@ -1,7 +1,7 @@
 /** Tests the options of messages and consumers, and their effect on other messages and consumers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { retryDelayMs, retryPolicy } from "../../src/client/connection/retry-policy.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
@@ -22,8 +22,8 @@ async function collect<T>(items: AsyncIterable<T>): Promise<T[]> {
   return list;
 }
 
-test("retry delays grow exponentially, have jitter, and are capped at maxMs", () => {
-  fc.assert(
+test("retry delays grow exponentially, have jitter, and are capped at maxMs", async () => {
+  await fc.assert(
     fc.property(fc.nat(), fc.integer({ min: 1, max: 40 }), (seed, attempt) => {
       const random = new VirtualRandom(new SeededRandom(seed));
       const fullDelayMs = Math.min(60_000, 100 * 2 ** (attempt - 1));

@@ -48,7 +48,12 @@ test("sending and processing are batched into far fewer revisions than messages"
   const afterSends = world.server.keyspace.revision;
   assert.ok(afterSends - before <= 11, `480 sends made ${afterSends - before} revisions`);
   let count = 0;
-  const worker = queue.process(async () => void count++, { concurrency: 48 });
+  const worker = queue.process(
+    async () => {
+      count++;
+    },
+    { concurrency: 48 },
+  );
   await world.runUntil(
     (async () => {
       while (count < 481) await new Promise<void>((done) => q.store.clock.after(5, done));
@@ -66,7 +71,14 @@ test("consumers of one client batch their writes together", async () => {
   await world.runUntil(queue.sendAll(Array.from({ length: 480 }, () => "x")));
   const before = world.server.keyspace.revision;
   let count = 0;
-  const workers = Array.from({ length: 8 }, () => queue.process(async () => void count++, { concurrency: 6 }));
+  const workers = Array.from({ length: 8 }, () =>
+    queue.process(
+      async () => {
+        count++;
+      },
+      { concurrency: 6 },
+    ),
+  );
   await world.runUntil(
     (async () => {
       while (count < 480) await new Promise<void>((done) => q.store.clock.after(5, done));

@@ -1,7 +1,7 @@
 /** Damages the end of the log together with the tail file. Either no write is lost, or the loss is reported. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { engines } from "../../src/server/consensus/engines.ts";
 import { readDataDirectory } from "../../src/server/member/read-data-directory.ts";
 import { rebuild } from "../../src/server/member/repair/rebuild.ts";
@@ -107,7 +107,7 @@ async function repair(sim, members) {
 }
 
 test("a single member loses no write, or every reader of its directory reports the loss and the revision rises", async () => {
-  const property = fc.asyncProperty(histories, damages, fc.boolean(), async (history, harm, isForced) => {
+  const property = fc.property(histories, damages, fc.boolean(), async (history, harm, isForced) => {
     fc.pre(!isInvisible(history, harm));
     const { sim, a } = await single({ engine: history.engine, snapshotCount: history.snapshotCount });
     const [earlierTail] = await runAgain(sim, [a], history);
@@ -145,7 +145,7 @@ test("a single member loses no write, or every reader of its directory reports t
 
 test("a cluster with damaged members serves and repairs every write, or does not claim to", async () => {
   const some = fc.oneof(damages, fc.constant({ tail: "intact", end: "intact", batch: 0 }));
-  const property = fc.asyncProperty(histories, fc.tuple(some, some, some), async (history, harms) => {
+  const property = fc.property(histories, fc.tuple(some, some, some), async (history, harms) => {
     fc.pre(!harms.some((harm) => isInvisible(history, harm)));
     const { sim, a, b, c } = await cluster({ engine: history.engine, snapshotCount: history.snapshotCount });
     const members = [a, b, c];

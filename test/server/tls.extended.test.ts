@@ -179,7 +179,12 @@ test("a generated certificate is replaced when it is damaged, expired or about t
     directory: pki.path(),
     hosts: [],
     years: 1,
-    logger: { ...nullLogger, info: () => void generated++ },
+    logger: {
+      ...nullLogger,
+      info: () => {
+        generated++;
+      },
+    },
   };
   const restart = async (): Promise<number> => {
     using _files = await keepSelfSigned(options);

@@ -5,7 +5,7 @@ import { Resolver } from "node:dns/promises";
 import { Server } from "node:net";
 import { test } from "node:test";
 import dnsPacket, { type Packet, type Resource } from "dns-packet";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { reply } from "../../src/client/discovery/dns/reply.ts";
 import { serveDns } from "../../src/client/discovery/dns/serve-dns.ts";
 import { decodeRecord, type Instance } from "../../src/client/discovery/registry/instance.ts";
@@ -80,10 +80,10 @@ test("a response repeats the DNS question byte for byte, even if a label contain
   }
 });
 
-test("a query with random byte changes after its first three bytes gets a well-formed response", () => {
+test("a query with random byte changes after its first three bytes gets a well-formed response", async () => {
   const valid = query("api.eu.service.quorate", "ANY", { additionals: [OPT] });
   const changes = fc.array(fc.tuple(fc.integer({ min: 3, max: valid.length - 1 }), fc.nat(255)), { maxLength: 4 });
-  fc.assert(
+  await fc.assert(
     fc.property(changes, fc.uint8Array(), (changed, tail) => {
       const bytes = Buffer.concat([valid, tail]);
       for (const [offset, byte] of changed) bytes[offset] = byte;

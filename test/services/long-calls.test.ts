@@ -91,7 +91,7 @@ for (const isConnected of [false, true]) {
   test(`the first stream of a gRPC channel can reach any instance over ${isConnected ? "ready" : "new"} connections`, async (t) => {
     const open = await startFeed(t);
     const seen = new Set<string>();
-    for (const call = open(); seen.size < IDS.length; ) seen.add(await call("Get"));
+    for (const call = open(); seen.size < IDS.length;) seen.add(await call("Get"));
     seen.clear();
     // A uniform choice misses an instance with a probability below 1e-11.
     for (let n = 0; n < 100 && seen.size < IDS.length; n++)
@@ -104,7 +104,7 @@ test("open gRPC streams that have responded do not eject their instances", async
   let now = performance.now();
   t.mock.method(performance, "now", () => now);
   const call = (await startFeed(t))();
-  for (const seen = new Set<string>(); seen.size < IDS.length; ) seen.add(await call("Get"));
+  for (const seen = new Set<string>(); seen.size < IDS.length;) seen.add(await call("Get"));
   for (let n = 0; n < 5 * IDS.length; n++) await call("Follow");
   now += 1_000;
   await call("Get");

@@ -109,7 +109,9 @@ describe("fetch with a service dispatcher", { timeout: 600_000 }, () => {
   test("rejects when the request is aborted or times out", async () => {
     const { services, dispatcher } = setUp();
     let requestCount = 0;
-    await startInstance(services, "a", () => void requestCount++);
+    await startInstance(services, "a", () => {
+      requestCount++;
+    });
     const reason = new Error("enough");
     const controller = new AbortController();
     const waiting = fetch("http://shop/", { signal: controller.signal, dispatcher });
@@ -206,7 +208,9 @@ describe("controller-based handlers", { timeout: 600_000 }, () => {
   test("can abort the request, and receive the error if every attempt fails", async () => {
     const { services, dispatcher } = setUp();
     let requestCount = 0;
-    await startInstance(services, "a", () => void requestCount++);
+    await startInstance(services, "a", () => {
+      requestCount++;
+    });
     const { ended, abort, events } = dispatchWithController(dispatcher, {});
     await eventually("the instance has received the request", () => assert.equal(requestCount, 1), {
       withinMs: 60_000,

@@ -198,7 +198,7 @@ class Simulation {
 
   async crashLoop(store) {
     const maxUptimeMs = this.random.pick([300, 1_000, TTL_MS]);
-    for (let left = 2 * TTL_MS; left > 0; ) {
+    for (let left = 2 * TTL_MS; left > 0;) {
       await this.join({ instanceId: "faulty", isOld: false });
       const [faulty, uptimeMs] = [this.live.pop(), 100 + this.random.below(maxUptimeMs)];
       await this.assertSharesKept(uptimeMs);

@@ -2,7 +2,7 @@
  * Preloaded into test files that use fast-check (scripts/tests/jobs.mjs), so that failures reproduce. The seed is fixed,
  * unless `QUORATE_PROPERTY_SEED` is another integer or `sources` (a hash of src/, as in the soak suite).
  */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { seedOfSources } from "./seed-of-sources.ts";
 
 const setting = process.env["QUORATE_PROPERTY_SEED"] ?? "1";

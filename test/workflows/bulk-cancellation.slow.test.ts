@@ -50,7 +50,9 @@ test("cancelling a parent runs its cleanup and that of each child once", async (
   const { world, q, seat, released, wait } = setUp();
   let refunds = 0;
   const trip = q.tasks.define("trip", async (_, task) => {
-    task.onCancel("refund", () => void refunds++);
+    task.onCancel("refund", () => {
+      refunds++;
+    });
     await Promise.all(NUMBERS.map((n) => task.call(`seat ${n}`, seat, n)));
   });
   trip.start();

@@ -153,7 +153,7 @@ test("a full stream fails its task at once, and keeps its entries", async () => 
   let runs = 0;
   const { task, worker } = await start((_, task) => {
     const fill = async (step) => {
-      for (runs++; ; ) await step.append("out", "x".repeat(250_000));
+      for (runs++; ;) await step.append("out", "x".repeat(250_000));
     };
     return task.step("fill", fill, { attempts: 3 }).catch(() => "caught");
   });

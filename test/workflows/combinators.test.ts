@@ -188,7 +188,7 @@ test("one deadline ends a loop of races, and the messages that the loop has not 
   const { world, run, start, pause } = setUpHandler();
   const { task } = await start(async (_, { step, sleep, receive }) => {
     const [deadline, bids] = [sleep("deadline", 10_000), []];
-    for (let bid; (bid = await Promise.race([receive("bid"), deadline])) !== undefined; ) {
+    for (let bid; (bid = await Promise.race([receive("bid"), deadline])) !== undefined;) {
       bids.push(await step("record", () => pause(3_000, bid)));
     }
     await sleep("pause", 20_000);

@@ -112,7 +112,10 @@ test("a test for a symbol is reported only if the unlisted class may have had it
   class Marked extends Error {}
   Object.assign(Marked.prototype, { [mark]: true });
   assert.equal((await caught(new ApiError(), (error) => error[mark])).warnings, "");
-  assert.match((await caught(new Marked(), (error) => void error[mark])).warnings, /^QUORATE_UNDECLARED_ERROR/);
+  assert.match(
+    (await caught(new Marked(), (error) => void Reflect.get(error, mark))).warnings,
+    /^QUORATE_UNDECLARED_ERROR/,
+  );
 });
 
 test("reading a lost part is reported, but logging the error is not", async () => {

@@ -68,7 +68,9 @@ for (const continues of [false, true]) {
     let fees = 0;
     const before = async (task) => {
       if (continues && fees === 1) return;
-      await task.step("fee", () => void fees++);
+      await task.step("fee", () => {
+        fees++;
+      });
       if (continues) await task.continueWith(0);
     };
     const { world, run, all, payroll, retry, paid } = await failPayroll({ salary: { keepMs: 1_000 }, before });
@@ -83,7 +85,10 @@ for (const continues of [false, true]) {
 
 test("a child that expires between the retry and its run is not replaced", async () => {
   let fees = 0;
-  const before = (task) => task.step("fee", () => void fees++);
+  const before = (task) =>
+    task.step("fee", () => {
+      fees++;
+    });
   const { world, run, payroll, handle } = await failPayroll({ salary: { keepMs: 1_000 }, before });
   await run(payroll.pause());
   assert.equal(await run(handle.retry()), true);

@@ -86,7 +86,11 @@ for (const [form, holding] of Object.entries(FORMS)) {
 test("every kind of wait is refused, but a spawn is none", async () => {
   const { q, resultOf } = setUpHandler();
   const child = q.tasks.type("child");
-  await resultOf((_, task) => q.lock("a").run(async () => void (await task.spawn("c", child, null))));
+  await resultOf((_, task) =>
+    q.lock("a").run(async () => {
+      await task.spawn("c", child, null);
+    }),
+  );
   for (const wait of [
     (task) => task.sleep("w", 1),
     (task) => task.receiveRequest("w"),

@@ -10,7 +10,7 @@ import { onWrite, puts, setFull, storedUnder, writesOf } from "./store-faults.ts
 
 async function receiveAll({ receive }, name = "m") {
   const values = [];
-  for (let value; (value = await receive(name, { timeoutMs: 3_000 })) !== null; ) values.push(value);
+  for (let value; (value = await receive(name, { timeoutMs: 3_000 })) !== null;) values.push(value);
   return values;
 }
 

@@ -8,7 +8,9 @@ import { killAtWrite, onWrite, puts, setFull, storedUnder } from "./store-faults
 
 /** Loses the response to write number `at` of a store. Returns a function that tells whether there was such a write. */
 function loseResponse(store, at, outcome) {
-  onWrite(store, () => void (at-- === 0 && store.faults.nextWrites(outcome)));
+  onWrite(store, () => {
+    if (at-- === 0) store.faults.nextWrites(outcome);
+  });
   return () => at < 0;
 }
 

@@ -54,7 +54,7 @@ test("a refusal before a stored cleanup is registered fails the task, which a co
   let reads = false;
   const { task } = await f.start(async (_, { step, onCancel, receive }) => {
     const quote = await step("quote", circular);
-    if (reads) void quote.id;
+    if (reads) Reflect.get(quote, "id");
     onCancel("refund", () => void events.push("refund"));
     await receive("m");
   });

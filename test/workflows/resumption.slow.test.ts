@@ -51,7 +51,14 @@ for (const [name, setting] of [
   ["a limit for the type", { options: { perType: { concurrency: 1 } } }],
   ["a shared limit", { work: { sharedLimit: new SharedLimit({ concurrency: 1 }) } }],
   ["an input in chunks", { input: "x".repeat(100 * KIB) }],
-  ["a checkpoint", { prelude: async (task) => void (await task.checkpoint(1)) }],
+  [
+    "a checkpoint",
+    {
+      prelude: async (task) => {
+        await task.checkpoint(1);
+      },
+    },
+  ],
 ] as const) {
   test(`with ${name}, a task continues after each message`, async () => {
     const f = await waitingWorkflow(setting);
@@ -102,7 +109,9 @@ test("a lost response to any write repeats nothing, and uses no attempt", async 
       const f = await waitingWorkflow();
       const { store } = f.clients[0];
       let left = at;
-      onWrite(store, () => void (left-- === 0 && store.faults.nextWrites(outcome)));
+      onWrite(store, () => {
+        if (left-- === 0) store.faults.nextWrites(outcome);
+      });
       await f.finish();
       assert.deepEqual([left < 0, f.ran, f.attempts()], [true, ["a", "b1"], [1, 1, 1]]);
     }

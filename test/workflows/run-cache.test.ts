@@ -433,7 +433,9 @@ test("a run is not cached while a step is between its attempts", async () => {
 test("a run continues after the response to its suspension is lost", async () => {
   const { run, runs, start, submit, send } = cachingFleet(collect);
   const { store } = start();
-  onWrite(store, (writes) => void (puts(writes, /^task\/w\/\/d\//) && store.faults.nextWrites("applied")));
+  onWrite(store, (writes) => {
+    if (puts(writes, /^task\/w\/\/d\//)) store.faults.nextWrites("applied");
+  });
   const task = await submit(2);
   await send(task, "a");
   await send(task, "b");

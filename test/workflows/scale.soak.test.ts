@@ -49,7 +49,9 @@ for (const latencyMs of [0.1, 2]) {
     let writes = 0;
     for (const each of [store, worker.store]) {
       each.faults.latencyMs = () => latencyMs;
-      onWrite(each, () => void writes++);
+      onWrite(each, () => {
+        writes++;
+      });
     }
     await run(task.cancel());
     assert.equal((await run(chain.counts())).cancelled, DEPTH);

@@ -50,7 +50,9 @@ test("a wait that is suspended after its 200 ms takes no further write", async (
     let writes = 0;
     const { store } = start();
     await world.advance(1_000);
-    onWrite(store, () => void writes++);
+    onWrite(store, () => {
+      writes++;
+    });
     await submit(1);
     return writes;
   };

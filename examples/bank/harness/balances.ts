@@ -79,7 +79,7 @@ export function booksInStore(store: Store): ReadBooks {
       minCreateRevision: 0,
       maxCreateRevision: 0,
     };
-    for (let hasMore = true; hasMore; ) {
+    for (let hasMore = true; hasMore;) {
       const { header, kvs, more } = await store.range({ ...request, revision: books.revision }, { timeoutMs: 30_000 });
       books.revision ||= header.revision;
       hasMore = more;

@@ -46,7 +46,7 @@ export function createHandlers(q: Quorate, accounts: Accounts, provider: Provide
   async function renewals(customer: Customer, first: Payment, task: Subscription) {
     await task.step("activate", () => accounts.setStatus(customer.id, "active"));
     const cents = customer.cents - BigInt(customer.discount.times(String(customer.cents)).toFixed(0));
-    for (let latest = first; ; ) {
+    for (let latest = first; ;) {
       const event = await task.race({
         renew: task.receive("renew"),
         paid: task.receive("paid"),

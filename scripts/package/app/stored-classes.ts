@@ -3,6 +3,7 @@ import type { Quorate, RunningTask } from "quorate";
 import type { Charge } from "./stored-union.ts";
 
 export declare class Quantity {
+  // oxlint-disable-next-line eslint/no-unused-private-class-members -- only its type is tested
   private unit: string;
   times(factor: number): Quantity;
   toJSON(): string;

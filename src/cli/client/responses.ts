@@ -33,7 +33,7 @@ export async function* responsesOf<Request, Response>(
       timer.refresh();
       if (!queue.push(response)) stream.pause();
     },
-    ended: (error) => void (error === null ? queue.push(null) : queue.destroy(error)),
+    ended: (error) => (error === null ? queue.push(null) : queue.destroy(error)),
   };
   const stream = channel.openWith?.(method, request, events, metadata) ?? channel.open(method, events, metadata);
   try {

@@ -61,7 +61,7 @@ export async function* renewals(
     const timer = setTimeout(outcome.resolve, Math.min(MAX_TIMER_MS, untilMs(GIVE_UP_FRACTION * ttlMs)), null);
     let failure: QuorateError | null = null;
     try {
-      for (let renewed: Renewed | null | void; ; ) {
+      for (let renewed: Renewed | null | void; ;) {
         const attempt = send();
         attempt.then(outcome.resolve, () => undefined);
         try {

@@ -199,7 +199,7 @@ function addReceive(queue: Command, terminal: Terminal): void {
       const call = { signal, ...(timeout === undefined ? {} : { timeoutMs: timeout }) };
       let messages: readonly (ByteMessage & Partial<Pick<Delivery<Uint8Array>, "snooze">>)[] = [];
       const receiveAll = async (): Promise<void> => {
-        for (let remaining = follow ? Number.POSITIVE_INFINITY : max; remaining > 0; ) {
+        for (let remaining = follow ? Number.POSITIVE_INFINITY : max; remaining > 0;) {
           messages = await consumer.receive({ max: Math.min(remaining, RECEIVE_BATCH), ...call });
           for (const message of messages) {
             print(messageOutput(message));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MetaField, metaChecksum, PageField, PageKind } from "./bolt-format.ts";
 import { readBoltLayout } from "./bolt-reader.ts";
 import { entry, fileOf, readerOf } from "./testing/files.ts";
@@ -25,9 +25,9 @@ function setMeta(file, field, value, pages = [0, 1]) {
   }
 }
 
-test("entries of any size are read back, and no branch has a single child", () => {
+test("entries of any size are read back, and no branch has a single child", async () => {
   const sizes = fc.array(fc.oneof(fc.nat(20), fc.nat(2_000)), { maxLength: 250, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(sizes.map(entriesOf), (entries) => {
       const file = fileOf({ b: () => entries, a: () => [] }, PAGE);
       assert.deepEqual(readAll(file), [

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { command } from "../../server/state-machine/testing/arbitraries.ts";
 import { bytesOf, codeOf, Driver } from "../../server/state-machine/testing/driver.ts";
 import { exportKeyspace } from "./export-keyspace.ts";
@@ -20,8 +20,8 @@ function bumped(keyspace) {
 const value = "v".repeat(1_000);
 const backlog = Array.from({ length: 50 }, (_, i) => put(2 + i, 0, { key: `k${i}`, value }));
 
-test("after a revision bump, the state is the same whether or not the import kept the history", () => {
-  fc.assert(
+test("after a revision bump, the state is the same whether or not the import kept the history", async () => {
+  await fc.assert(
     fc.property(fc.array(command, { maxLength: 60, size: "max" }), (all) => {
       const driver = new Driver();
       for (const one of all) codeOf(() => driver.apply(one));

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { create, toBinary } from "@bufbuild/protobuf";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { command } from "../../server/state-machine/testing/arbitraries.ts";
 import { bytesOf, codeOf, Driver, loadSnapshot, plain } from "../../server/state-machine/testing/driver.ts";
 import { RoleSchema, UserSchema } from "../../shared/wire/gen/authpb/auth_pb.ts";
@@ -31,10 +31,10 @@ function stateOf(keyspace) {
   return { revision, compactRevision, keyCount, liveBytes, historyBytes, ranges, events, attached };
 }
 
-test("any keyspace is the same after an export and an import", () => {
+test("any keyspace is the same after an export and an import", async () => {
   const bump = fc.nat(60).map((revision) => ({ type: "bumpRevision", revision }));
   const commands = fc.array(fc.oneof({ weight: 40, arbitrary: command }, bump), { maxLength: 60, size: "max" });
-  fc.assert(
+  await fc.assert(
     fc.property(commands, (all) => {
       const driver = new Driver();
       for (const one of all) codeOf(() => driver.apply(one));
@@ -45,12 +45,12 @@ test("any keyspace is the same after an export and an import", () => {
   );
 });
 
-test("an unfinished compaction is completed", () => {
+test("an unfinished compaction is completed", async () => {
   const commands = fc.array(
     command.filter(({ type }) => type !== "compact" && type !== "alarm"),
     { maxLength: 40, size: "max" },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(commands, fc.nat(), (all, pick) => {
       const driver = new Driver();
       for (const one of all) codeOf(() => driver.apply(one));

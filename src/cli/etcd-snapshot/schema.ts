@@ -74,7 +74,7 @@ export function decodeLease({ key, value }: Entry): Lease {
   decoding(
     () => `lease ${key.toString("hex", 0, 8)}`,
     () => {
-      for (const r = new Reader(value, "response"); r.position < r.length; ) {
+      for (const r = new Reader(value, "response"); r.position < r.length;) {
         const tag = r.tag(r.length);
         if (tag === 0x08) lease.id = r.int64(r.length);
         else if (tag === 0x10) lease.ttl = r.number(r.length);

@@ -157,7 +157,7 @@ function withSource<T>(path: string, use: (source: Source) => T): T {
   const descriptor = openSync(path, "r");
   const read = (position: number, length: number): Buffer => {
     const bytes = Buffer.allocUnsafe(length);
-    for (let filled = 0; filled < length; ) {
+    for (let filled = 0; filled < length;) {
       const count = readSync(descriptor, bytes, filled, length - filled, position + filled);
       if (count === 0) throw damaged("the file was truncated while it was being read");
       filled += count;

@@ -172,7 +172,7 @@ export class Marker {
   /** Never deletes a key that was written after `revision`. */
   async #discard(store: Store, start: ByteString, rangeEnd: ByteString, revision: number): Promise<void> {
     const guarded = this.guard(store);
-    for (let key = start; ; ) {
+    for (let key = start; ;) {
       const { kvs } = await store.range(rangeRequest(key, { rangeEnd, keysOnly: true, limit: LISTED_KEYS }));
       await this.#requireUnchanged(store);
       if (kvs.length === 0) return;

@@ -35,7 +35,7 @@ export async function spool(file: FileHandle, source: Source, display: Display):
 }
 
 async function* chunksOf(file: FileHandle): AsyncGenerator<Buffer, void, undefined> {
-  for (let position = 0; ; ) {
+  for (let position = 0; ;) {
     const { buffer, bytesRead } = await file.read(Buffer.allocUnsafe(CHUNK_BYTES), 0, CHUNK_BYTES, position);
     if (bytesRead === 0) return;
     position += bytesRead;

@@ -3,7 +3,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseConfigFile, readConfigFile } from "./config-file.ts";
 
 function read(text: string): Record<string, string> {
@@ -76,13 +76,13 @@ describe("rejects invalid input with a usage error", () => {
   }
 });
 
-test("any quoted string round-trips, and arbitrary input either parses or causes a usage error", () => {
-  fc.assert(
+test("any quoted string round-trips, and arbitrary input either parses or causes a usage error", async () => {
+  await fc.assert(
     fc.property(fc.string(), (value) => {
       assert.equal(read(`name: ${JSON.stringify(value)} # comment`)["name"], value);
     }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.string({ unit: fc.constantFrom(..."a:-'\"[]{},# \n".split("")) }), (text) => {
       try {
         parseConfigFile("q.yaml", text);

@@ -51,7 +51,7 @@ export class LogWriter {
 
   flush(): void {
     try {
-      for (let rest = this.#take(Number.POSITIVE_INFINITY); rest.length > 0; ) {
+      for (let rest = this.#take(Number.POSITIVE_INFINITY); rest.length > 0;) {
         rest = rest.subarray(writeSync(this.#target.descriptor, rest));
       }
     } catch (error) {

@@ -233,7 +233,7 @@ export class Renderer implements Disposable {
   async #debounce(signal: AbortSignal): Promise<void> {
     const { debounceMs } = this.#options;
     const deadline = performance.now() + MAX_DEBOUNCE_PERIODS * debounceMs;
-    for (let seen = -1; seen !== this.#changes && !signal.aborted; ) {
+    for (let seen = -1; seen !== this.#changes && !signal.aborted;) {
       seen = this.#changes;
       await delay(Math.max(0, Math.min(debounceMs, deadline - performance.now())), undefined, { signal }).catch(
         () => undefined,

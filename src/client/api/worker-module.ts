@@ -69,5 +69,4 @@ export interface TaskModuleHandlers {
  * called before the worker claims any task. Each handler receives a `RunningTask`. The type argument has no effect.
  */
 export type TaskModule<_Errors extends ListedErrors = ListedErrors> =
-  | TaskModuleHandlers
-  | ((q: Quorate) => TaskModuleHandlers | Promise<TaskModuleHandlers>);
+  TaskModuleHandlers | ((q: Quorate) => TaskModuleHandlers | Promise<TaskModuleHandlers>);

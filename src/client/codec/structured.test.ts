@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { z } from "zod";
 import { decodeWith, encodeWith, json } from "../kv/codec.ts";
 import { structured } from "./structured.ts";
@@ -33,11 +33,11 @@ test("values that JSON changes or loses arrive unchanged, alone and nested", () 
   }
 });
 
-test("random values arrive unchanged", () => {
+test("random values arrive unchanged", async () => {
   const options = { withDate: true, withBigInt: true, withMap: true, withSet: true, withTypedArray: true };
   const key = fc.string().filter((name) => name !== "__proto__");
   const values = fc.anything({ ...options, withSparseArray: true, key });
-  fc.assert(fc.property(values, (value) => assert.deepEqual(roundTrip(value), value)));
+  await fc.assert(fc.property(values, (value) => assert.deepEqual(roundTrip(value), value)));
 });
 
 test("repeated and circular references keep their identity", () => {

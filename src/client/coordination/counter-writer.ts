@@ -78,7 +78,7 @@ export class CounterWriter {
     const backoff = conflictBackoff(random);
     let known = this.#cached;
     this.#cached = null;
-    for (let conflicts = 0; ; ) {
+    for (let conflicts = 0; ;) {
       const session = await ctx.race(this.#source.current(ctx.callOptions()));
       let state = known?.session === session ? known.state : await this.#read(ctx);
       if (state.isSealed && state.baseRevision !== this.#ownSeal) state = await this.#waitForFold(state, ctx);

@@ -139,7 +139,7 @@ test("a ranked candidate that times out or dies does not block the others perman
   const leadership = await world.runUntil(new RankedElection(one.source, "a").campaign({ number: 9 }));
   const timedOut = new Outcome(new RankedElection(two.source, "a").campaign({ number: 8 }, { timeoutMs: 100 }));
   const crashing = world.join();
-  void new Outcome(new RankedElection(crashing.source, "a").campaign({ number: 7 }));
+  new Outcome(new RankedElection(crashing.source, "a").campaign({ number: 7 }));
   const last = new Outcome(new RankedElection(two.source, "a").campaign({ number: 1 }));
   await world.advance(200);
   assert.equal(timedOut.code, "TIMEOUT");

@@ -153,7 +153,7 @@ test("a dead waiter blocks later waiters only until its lease expires", async ()
   const world = new Participants();
   const [one, two, three] = [world.join(), world.join(), world.join()];
   const first = await world.runUntil(new Mutex(one.source, "a").acquire());
-  void new Outcome(new Mutex(two.source, "a").acquire());
+  new Outcome(new Mutex(two.source, "a").acquire());
   await world.advance(10);
   const third = new Outcome(new Mutex(three.source, "a").acquire());
   await world.advance(10);
@@ -371,7 +371,7 @@ test("status() returns the holder and the waiters with their labels", async () =
   const mutex = new Mutex(one.source, "a", { label: "first" });
   assert.deepEqual(await world.runUntil(mutex.status()), { holder: null, waiting: [] });
   const first = await world.runUntil(mutex.acquire());
-  void new Outcome(new Mutex(two.source, "a", { label: "zweite, ü" }).acquire());
+  new Outcome(new Mutex(two.source, "a", { label: "zweite, ü" }).acquire());
   await world.advance(100);
   const { holder, waiting } = await world.runUntil(mutex.status());
   assert.deepEqual(holder, { lease: first.session.id, fence: first.fence, label: "first" });

@@ -100,7 +100,7 @@ export class RateLimitCallers {
     this.#isFlushing = true;
     // Yield once, so that calls made synchronously after this one join the same batch.
     await Promise.resolve();
-    for (let undecided: Call[] = []; ; ) {
+    for (let undecided: Call[] = []; ;) {
       const calls = stillWanted([...undecided, ...this.#waiting], ({ done }, reason) => done.reject(reason));
       this.#waiting.clear();
       if (calls[0] === undefined) break;

@@ -40,7 +40,7 @@ test("when a waiting writer's lease expires, the next writer keeps waiting for t
   const world = new Participants();
   const [holder, middle, last] = [world.join(), world.join(), world.join()];
   const first = await world.runUntil(new ReadWriteLock(holder.source, "a").write.acquire());
-  void new Outcome(new ReadWriteLock(middle.source, "a").write.acquire());
+  new Outcome(new ReadWriteLock(middle.source, "a").write.acquire());
   await world.advance(10);
   const third = new Outcome(new ReadWriteLock(last.source, "a").write.acquire());
   await world.advance(10);

@@ -36,7 +36,7 @@ test("when a waiter in the middle of the queue crashes, the waiter behind it acq
   const semaphore = (source = world.join().source) => new Semaphore(source, "a", { permits: 2 });
   const first = await world.runUntil(semaphore().acquire());
   const middle = world.join();
-  void new Outcome(semaphore(middle.source).acquire({ permits: 2 }));
+  new Outcome(semaphore(middle.source).acquire({ permits: 2 }));
   await world.advance(10);
   const last = new Outcome(semaphore().acquire());
   await world.advance(10);
@@ -56,7 +56,12 @@ test("in a long wait queue, the keys read and events received per waiter are bou
   const txn = mock.method(store, "txn");
   let done = 0;
   const all = Array.from({ length: 50 }, (_, index) =>
-    semaphore.run(async () => void done++, { permits: 1 + (index % 3), timeoutMs: 60_000 }),
+    semaphore.run(
+      async () => {
+        done++;
+      },
+      { permits: 1 + (index % 3), timeoutMs: 60_000 },
+    ),
   );
   await world.advance(100);
   assert.equal(done, 0);

@@ -82,7 +82,7 @@ export async function* inBlocks(
   let block: ByteBuffer | null = new ByteBuffer();
   let previous: ByteBuffer | null = null;
   for await (const chunk of chunks) {
-    for (let at = 0; at < chunk.length; ) {
+    for (let at = 0; at < chunk.length;) {
       block ??= new ByteBuffer(BLOCK_BYTES);
       const part = chunk.subarray(at, at + BLOCK_BYTES - block.length);
       block.append(part);

@@ -88,7 +88,7 @@ export class Catalog {
    * survives compaction.
    */
   async *pages(prefix: ByteString, ctx: OperationContext): AsyncGenerator<readonly KeyValue[]> {
-    for (let key = prefix; ; ) {
+    for (let key = prefix; ;) {
       const request = rangeRequest(key, { rangeEnd: prefixEnd(prefix), limit: BATCH_KEYS });
       const { kvs, more } = await ctx.race(this.store.range(request, ctx.callOptions()));
       if (kvs.length > 0) yield kvs;

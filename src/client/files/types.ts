@@ -20,12 +20,7 @@ export interface FilesOptions {
 
 /** A string (stored as UTF-8), bytes, a `Blob`, a web or Node stream, or another async iterable. */
 export type FileContents =
-  | string
-  | ArrayBuffer
-  | ArrayBufferView
-  | Blob
-  | ReadableStream<Uint8Array>
-  | AsyncIterable<Uint8Array | string>;
+  string | ArrayBuffer | ArrayBufferView | Blob | ReadableStream<Uint8Array> | AsyncIterable<Uint8Array | string>;
 
 /** The metadata of one version of a file. */
 export interface FileInfo {

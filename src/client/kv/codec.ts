@@ -43,8 +43,7 @@ export interface Schema<In, Out = In> {
 
 /** The result of validation: the parsed value, or a list of issues. */
 export type SchemaResult<Out> =
-  | { readonly value: Out; readonly issues?: undefined }
-  | { readonly issues: readonly SchemaIssue[] };
+  { readonly value: Out; readonly issues?: undefined } | { readonly issues: readonly SchemaIssue[] };
 
 /** A validation error and its path within the value. */
 export interface SchemaIssue {

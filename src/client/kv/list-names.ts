@@ -75,7 +75,7 @@ async function* namesIn(
   ctx: OperationContext,
   ignored?: RegExp,
 ): AsyncGenerator<string, void, undefined> {
-  for (let from = first; from < rangeEnd; ) {
+  for (let from = first; from < rangeEnd;) {
     const request = rangeRequest(from, { rangeEnd, limit: 1, keysOnly: true, maxCount: 0 });
     const key = (await ctx.race(store.range(request, ctx.callOptions()))).kvs[0]?.key;
     if (key === undefined) return;

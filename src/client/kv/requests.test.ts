@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { prefixEnd } from "./requests.ts";
 
 const bytes = fc.string({
@@ -8,8 +8,8 @@ const bytes = fc.string({
   minLength: 1,
 });
 
-test("a prefix range contains exactly the keys that start with the prefix", () => {
-  fc.assert(
+test("a prefix range contains exactly the keys that start with the prefix", async () => {
+  await fc.assert(
     fc.property(bytes, bytes, (prefix, key) => {
       const end = prefixEnd(prefix);
       const inRange = key >= prefix && (end === "\0" || key < end);

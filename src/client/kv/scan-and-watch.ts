@@ -93,7 +93,7 @@ async function scan(
   reader: RangeReader,
   ctx: OperationContext,
 ): Promise<number> {
-  for (let limit = PAGE_SIZE; ; ) {
+  for (let limit = PAGE_SIZE; ;) {
     const request = rangeRequest(key, { rangeEnd, limit, revision });
     const page = await ctx.race(store.range(request, ctx.callOptions())).catch((error: unknown) => {
       if (limit > 1 && hasCode(error, "RESPONSE_TOO_LARGE")) return null;

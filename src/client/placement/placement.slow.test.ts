@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { QuorateError } from "../../errors.ts";
 import { locateBounded } from "./bounded-load.ts";
 import { bucketOf, jump } from "./jump.ts";
@@ -42,8 +42,8 @@ describe("MurmurHash3", () => {
     }
   });
 
-  test("hashUint32 equals the hash of the number's four bytes", () => {
-    fc.assert(
+  test("hashUint32 equals the hash of the number's four bytes", async () => {
+    await fc.assert(
       fc.property(fc.nat(0xffffffff), fc.nat(0xffffffff), (value, seed) => {
         const bytes = new Uint8Array(new Uint32Array([value]).buffer);
         assert.equal(hashUint32(value, seed), murmur3(bytes, seed));
@@ -51,8 +51,8 @@ describe("MurmurHash3", () => {
     );
   });
 
-  test("murmur53 returns a non-negative integer below 2^53 for keys of any length", () => {
-    fc.assert(
+  test("murmur53 returns a non-negative integer below 2^53 for keys of any length", async () => {
+    await fc.assert(
       fc.property(fc.string({ unit: "binary", maxLength: 3_000 }), fc.nat(), (key, seed) => {
         const value = murmur53(key, seed);
         assert(Number.isSafeInteger(value) && value >= 0 && value < 2 ** 53);
@@ -141,8 +141,8 @@ for (const [name, createPlacement] of Object.entries(ALGORITHMS)) {
 const ORDER_INDEPENDENT = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 2_048 }), rendezvous };
 for (const [name, createPlacement] of Object.entries(ORDER_INDEPENDENT)) {
   describe(`${name}, with nodes in any order`, () => {
-    test("the order of the nodes does not affect placement", () => {
-      fc.assert(
+    test("the order of the nodes does not affect placement", async () => {
+      await fc.assert(
         fc.property(fc.shuffledSubarray(makeNodes(8), { minLength: 1 }), (nodes) => {
           const sorted = [...nodes].sort((a, b) => (a.id < b.id ? -1 : 1));
           const [one, other] = [createPlacement(nodes), createPlacement(sorted)];
@@ -200,8 +200,8 @@ describe("clusters of random size and weights", () => {
   // With the default of 256 points, the imbalance between two nodes occasionally exceeds 5% of all keys.
   const algorithms = { ring: (nodes: readonly PlacementNode[]) => ring(nodes, { points: 1_024 }), rendezvous };
   for (const [name, createPlacement] of Object.entries(algorithms)) {
-    test(`${name}: removing a node moves only its own keys, at most its fair share plus 5% of all keys`, () => {
-      fc.assert(
+    test(`${name}: removing a node moves only its own keys, at most its fair share plus 5% of all keys`, async () => {
+      await fc.assert(
         fc.property(settings, ([weights, leaving]) => {
           const nodes = weights.map((weight, n) => ({ id: `10.0.0.${n}:8080`, weight }));
           const removed = nodes[leaving];
@@ -226,8 +226,8 @@ describe("clusters of random size and weights", () => {
     });
   }
 
-  test("ring: each node's share of the keys is proportional to its weight", () => {
-    fc.assert(
+  test("ring: each node's share of the keys is proportional to its weight", async () => {
+    await fc.assert(
       fc.property(settings, ([weights]) => {
         const nodes = weights.map((weight, n) => ({ id: `10.0.0.${n}:8080`, weight }));
         const counts = countKeysByNode(ring(nodes), SAMPLE_KEYS);
@@ -248,7 +248,7 @@ describe("clusters of random size and weights", () => {
 });
 
 describe("jump hash buckets", () => {
-  test("match the paper's 64-bit reference implementation", () => {
+  test("match the paper's 64-bit reference implementation", async () => {
     const paper = (key: bigint, buckets: number): number => {
       let [b, j, state] = [-1, 0, key];
       while (j < buckets) {
@@ -258,7 +258,7 @@ describe("jump hash buckets", () => {
       }
       return b;
     };
-    fc.assert(
+    await fc.assert(
       fc.property(fc.bigInt({ min: 0n, max: 2n ** 64n - 1n }), fc.integer({ min: 0, max: 5_000 }), (key, buckets) => {
         assert.equal(bucketOf(Number(key & 0xffffffffn), Number(key >> 32n), buckets), paper(key, buckets));
       }),
@@ -288,9 +288,9 @@ describe("ring", () => {
 });
 
 describe("replicas", () => {
-  test("are on distinct nodes, and use every zone before repeating one", () => {
+  test("are on distinct nodes, and use every zone before repeating one", async () => {
     const node = fc.record({ zone: fc.option(fc.constantFrom("x", "y", "z"), { nil: undefined }) });
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc.array(node, { maxLength: 9 }),
         fc.integer({ min: 1, max: 6 }),

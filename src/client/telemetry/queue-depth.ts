@@ -22,8 +22,7 @@ export interface Backlog {
 
 /** A queue, which counts its messages by state, or a task type. */
 export type Countable =
-  | { length(options: CallOptions): Promise<object> }
-  | { backlog(options: CallOptions): Promise<Backlog> };
+  { length(options: CallOptions): Promise<object> } | { backlog(options: CallOptions): Promise<Backlog> };
 
 type ByName = Map<string, { readonly destination: Destination; readonly source: Countable }>;
 

@@ -21,7 +21,9 @@ export class TaskReads {
   /** Joins the wait for the task's outcome. Rejects with the reason of `signal` when that is aborted. */
   outcome(call: Call, signal: AbortSignal): Promise<void> {
     const { handle } = call;
-    return this.#join(keyOf("outcome", call), signal, async (shared) => void (await handle.result({ signal: shared })));
+    return this.#join(keyOf("outcome", call), signal, async (shared) => {
+      await handle.result({ signal: shared });
+    });
   }
 
   /** Joins the task's next read of this kind. The one in flight could lack a change that the caller has already seen. */

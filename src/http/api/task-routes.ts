@@ -67,7 +67,9 @@ async function submit(call: Call): Promise<boolean> {
 
 /** @throws QuorateError `TASK_UNKNOWN` */
 export function checkExists(call: Call): Promise<void> {
-  return readsOf(call).next("exists", call, async (signal) => void (await call.handle.status({ signal })));
+  return readsOf(call).next("exists", call, async (signal) => {
+    await call.handle.status({ signal });
+  });
 }
 
 const COUNT = { type: "integer" };

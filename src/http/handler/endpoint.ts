@@ -47,8 +47,7 @@ const GATEWAY_ERRORS = [502, 503, 504];
 
 /** A task whose last request has failed, possibly because of the task. */
 type Suspect =
-  | { readonly kind: "interrupted" }
-  | { readonly kind: "refused"; readonly count: number; readonly served: number };
+  { readonly kind: "interrupted" } | { readonly kind: "refused"; readonly count: number; readonly served: number };
 
 export class Endpoint {
   /** The URL without its credentials and query. It is for operators, so keep it out of a failure's message. */

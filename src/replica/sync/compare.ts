@@ -136,7 +136,7 @@ function earlier(a: Listed | undefined, b: Listed | undefined): Listed | undefin
 /** Yields the records in the order of their paths. */
 async function* list(end: LinkEnd, [start, to]: Span, verified: Verified): AsyncGenerator<Listed, undefined> {
   let current: Listed | undefined;
-  for (let [from, isLast] = [start, false]; !isLast; ) {
+  for (let [from, isLast] = [start, false]; !isLast;) {
     const keys = to === undefined ? { from: bytesOf(from) } : { from: bytesOf(from), to: bytesOf(to) };
     const watched = Math.max(end.tokens.startRevision, end.tokens.last.revision);
     const { keys: page, isFull } = await end.page((limit, call) =>

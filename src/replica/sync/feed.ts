@@ -71,7 +71,7 @@ export class Feed {
   /** Resolves once the writes that the source acknowledged before this call are in the target. */
   async flush(): Promise<void> {
     await this.#awaitWatch();
-    for (const received = this.#received; this.#copied < received; ) await this.#nextChange();
+    for (const received = this.#received; this.#copied < received;) await this.#nextChange();
   }
 
   /**

@@ -68,7 +68,7 @@ async function guess({ source, target }: Feed): Promise<number> {
 
 async function* changes(source: LinkEnd, target: LinkEnd, first: number): AsyncGenerator<Change> {
   for await (const { keys, next } of pages(source, first)) {
-    for (let at = 0; at < keys.length; ) {
+    for (let at = 0; at < keys.length;) {
       const part = keys.slice(at, at + Math.min(target.pages.limit, MAX_OPERATIONS));
       const stored = await inHalves(
         part.map(({ key }) => pathOf(key)),
@@ -98,7 +98,7 @@ function bytesOfVersions(keys: readonly ByteString[]): number {
 async function* pages(source: LinkEnd, first: number): AsyncGenerator<Page> {
   // Every write replaces the token, so a store with nothing new needs no request.
   const last = Math.min(source.tokens.startRevision, source.tokens.last.revision);
-  for (let next = first; next <= last; ) {
+  for (let next = first; next <= last;) {
     const { keys, isFull } = await list(source, { ...OLDEST_FIRST, minModRevision: next, maxModRevision: last });
     // A full page may lack keys of its last revision.
     next = isFull ? (keys.at(-1)?.revision ?? last) : last + 1;
@@ -108,7 +108,7 @@ async function* pages(source: LinkEnd, first: number): AsyncGenerator<Page> {
 }
 
 async function* pagesOfRevision(source: LinkEnd, revision: number): AsyncGenerator<Page> {
-  for (let from = ""; ; ) {
+  for (let from = ""; ;) {
     const { keys, isFull } = await list(source, { minModRevision: revision, maxModRevision: revision }, from);
     yield { keys, next: isFull ? revision : revision + 1 };
     if (!isFull) return;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ByteReader, ByteWriter, DecodeError } from "./bytes.ts";
 
 describe("bytes", () => {
@@ -26,8 +26,8 @@ describe("bytes", () => {
     reader.end();
   });
 
-  it("round-trips integers below 2^53", () => {
-    fc.assert(
+  it("round-trips integers below 2^53", async () => {
+    await fc.assert(
       fc.property(fc.maxSafeNat(), (value) => {
         const writer = new ByteWriter(8);
         writer.u53(value);

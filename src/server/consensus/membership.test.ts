@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "./bytes.ts";
 import {
   createMembership,
@@ -86,8 +86,8 @@ describe("quorums", () => {
   });
 
   // See scenarios/failures.md and openraft#1802. The result must agree with `hasQuorum`.
-  it("scenario 8: quorumValue returns the highest index that a quorum holds", () => {
-    fc.assert(
+  it("scenario 8: quorumValue returns the highest index that a quorum holds", async () => {
+    await fc.assert(
       fc.property(anyMembership, fc.array(fc.nat(20), { minLength: 10, maxLength: 10 }), (membership, matchIndexes) => {
         const matchIndexOf = (id: bigint): number => matchIndexes[Number(id)] ?? 0;
         const index = quorumValue(membership, matchIndexOf);
@@ -113,8 +113,8 @@ describe("quorums", () => {
   });
 
   // See scenarios/failures.md, etcd-io/raft#372, and the Raft thesis, §4.1 and §4.3.
-  it("scenario 23: the quorums of consecutive memberships intersect", () => {
-    fc.assert(
+  it("scenario 23: the quorums of consecutive memberships intersect", async () => {
+    await fc.assert(
       fc.property(nonJoint, change, (from, request) => {
         const step = changeMembership(from, request);
         if (step.kind !== "simple" && step.kind !== "joint") return;
@@ -195,8 +195,8 @@ describe("changing a membership", () => {
 });
 
 describe("membership encoding", () => {
-  it("round-trips a membership and its context", () => {
-    fc.assert(
+  it("round-trips a membership and its context", async () => {
+    await fc.assert(
       fc.property(anyMembership, fc.uint8Array({ maxLength: 30 }), (membership, context) => {
         assert.deepEqual(decodeMembership(encodeMembership(membership)), membership);
         const entry = decodeMembershipEntry(encodeMembershipEntry({ membership, context }));
@@ -215,8 +215,8 @@ describe("membership encoding", () => {
     assert.throws(() => decodeMembership(tooMany), DecodeError);
   });
 
-  it("throws DecodeError for malformed input", () => {
-    fc.assert(
+  it("throws DecodeError for malformed input", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 60 }), (bytes) => {
         try {
           const membership = decodeMembership(bytes);

@@ -175,7 +175,9 @@ test("a stopping leader transfers leadership unless handOver is false", async ()
         members.map((member) => until(member, () => isSettledLeader(member)).then(() => member)),
       );
       let transfers = 0;
-      leader.replica.transferLeadership = async () => void transfers++;
+      leader.replica.transferLeadership = async () => {
+        transfers++;
+      };
       await leader.stop({ handOver });
       assert.equal(transfers, handOver ? 1 : 0);
     } finally {

@@ -72,7 +72,9 @@ test("connections above the limit are closed, and a new one is accepted once ano
   const options = {
     http1: (socket: Socket) => void held.push(socket),
     maxConnections: 2,
-    onConnectionRejected: () => void turnedAway++,
+    onConnectionRejected: () => {
+      turnedAway++;
+    },
   };
   await withPort(options, async (port) => {
     const first = await open(port);

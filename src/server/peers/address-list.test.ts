@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Address } from "../../environment.ts";
 import { decodeAddresses, encodeAddresses, MAX_ADDRESSES } from "./address-list.ts";
 import { crc32 } from "./checksum.ts";
@@ -31,8 +31,8 @@ function bodyOf(handshake: Uint8Array): Uint8Array {
 }
 
 suite("addresses in a hello", () => {
-  test("round-trip, ignoring trailing bytes from a later version", () => {
-    fc.assert(
+  test("round-trip, ignoring trailing bytes from a later version", async () => {
+    await fc.assert(
       fc.property(
         fc.array(anyAddress, { minLength: 1, maxLength: 3 }),
         fc.uint8Array({ maxLength: 9 }),
@@ -102,8 +102,8 @@ suite("addresses in a hello", () => {
     );
   });
 
-  test("decoding arbitrary bytes does not throw", () => {
-    fc.assert(
+  test("decoding arbitrary bytes does not throw", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (noise) => {
         for (const { host, port } of decodeAddresses(noise)) {
           assert.match(host, /^[\w.:%-]{1,253}$/);

@@ -67,7 +67,7 @@ export function decodeAddresses(bytes: Uint8Array): Address[] {
   if (count > MAX_ADDRESSES) return [];
   const view = new DataView(bytes.buffer, bytes.byteOffset, bytes.length);
   const addresses: Address[] = [];
-  for (let offset = COUNT_BYTES; addresses.length < count; ) {
+  for (let offset = COUNT_BYTES; addresses.length < count;) {
     if (offset + ENTRY_HEADER_BYTES > bytes.length) return [];
     const port = view.getUint16(offset, true);
     const end = offset + ENTRY_HEADER_BYTES + view.getUint8(offset + 2);

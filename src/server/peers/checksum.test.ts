@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { crc32 as hostCrc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { crc32 } from "./checksum.ts";
 
 suite("crc32", () => {
@@ -10,8 +10,8 @@ suite("crc32", () => {
     assert.equal(crc32(new Uint8Array(0), 0), 0);
   });
 
-  test("matches zlib's CRC-32 for random inputs, offsets and seeds", () => {
-    fc.assert(
+  test("matches zlib's CRC-32 for random inputs, offsets and seeds", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 100 }), fc.nat(3), fc.nat(), (bytes, offset, seed) => {
         const part = bytes.subarray(Math.min(offset, bytes.length));
         assert.equal(crc32(part, seed), hostCrc32(part, seed));
@@ -19,8 +19,8 @@ suite("crc32", () => {
     );
   });
 
-  test("continues a checksum from a seed", () => {
-    fc.assert(
+  test("continues a checksum from a seed", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array(), fc.uint8Array(), (a, b) => {
         assert.equal(crc32(b, crc32(a, 0)), crc32(Buffer.concat([a, b]), 0));
       }),

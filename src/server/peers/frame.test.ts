@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { crc32 } from "./checksum.ts";
 import { FRAME_HEADER_BYTES, FrameReader, frameHeader, PING } from "./frame.ts";
 
@@ -42,8 +42,8 @@ function split(bytes: Uint8Array, offsets: readonly number[]): Uint8Array[] {
 }
 
 suite("frames", () => {
-  test("round-trip regardless of how the stream is split into chunks", () => {
-    fc.assert(
+  test("round-trip regardless of how the stream is split into chunks", async () => {
+    await fc.assert(
       fc.property(anyFrames, fc.array(fc.nat(), { maxLength: 20 }), (frames, offsets) => {
         const received: Received[] = [];
         const reader = readerInto(received);
@@ -136,8 +136,8 @@ suite("frames", () => {
     assert.deepEqual(received, [{ kind: 1, group: 1, payload: [] }]);
   });
 
-  test("parsing arbitrary bytes does not throw", () => {
-    fc.assert(
+  test("parsing arbitrary bytes does not throw", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 80 }), { maxLength: 5 }), (chunks) => {
         const reader = readerInto([]);
         for (const chunk of chunks) reader.push(chunk);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { crc32 } from "./checksum.ts";
 import {
   decodeHandshakeResponse,
@@ -38,8 +38,8 @@ function bodyOf(message: Uint8Array): Uint8Array {
 }
 
 suite("handshake", () => {
-  test("a hello round-trips with any chunk size, and the bytes after it are preserved", () => {
-    fc.assert(
+  test("a hello round-trips with any chunk size, and the bytes after it are preserved", async () => {
+    await fc.assert(
       fc.property(anyHello, fc.integer({ min: 1, max: 60 }), fc.uint8Array({ maxLength: 9 }), (sent, size, after) => {
         const stream = Buffer.concat([encodeHello(sent, crc32), after]);
         const reader = new HandshakeReader(crc32);
@@ -162,8 +162,8 @@ suite("handshake", () => {
     );
   });
 
-  test("parsing arbitrary bytes does not throw", () => {
-    fc.assert(
+  test("parsing arbitrary bytes does not throw", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), fc.boolean(), (noise, withMagic) => {
         const bytes = withMagic ? Buffer.concat([Buffer.from("QUORATE\0"), noise]) : noise;
         new HandshakeReader(crc32).push(bytes);

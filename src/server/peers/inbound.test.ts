@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Connection } from "../../environment.ts";
 import { crc32 } from "./checksum.ts";
 import { FRAME_HEADER_BYTES, frameHeader, PING } from "./frame.ts";
@@ -212,7 +212,7 @@ suite("inbound connections", () => {
 
   test("after arbitrary bytes before or after a valid handshake, the next peer is still served", async () => {
     await fc.assert(
-      fc.asyncProperty(
+      fc.property(
         fc.constantFrom("bare", "magic", "greeted", "framed"),
         fc.array(fc.uint8Array({ maxLength: 100 }), { maxLength: 4 }),
         async (start, chunks) => {
@@ -238,23 +238,19 @@ suite("inbound connections", () => {
 
   test("a dialling member reports a failed link when the handshake response is arbitrary bytes", async () => {
     await fc.assert(
-      fc.asyncProperty(
-        fc.boolean(),
-        fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 4 }),
-        async (magic, noise) => {
-          const w = await setUp();
-          await w.environmentAt(portOf(2n)).network.listen(addressOf(portOf(2n)), (connection) => {
-            if (magic) connection.write(text("QUORATE\0"));
-            connection.write(noise);
-            connection.onData(() => undefined);
-          });
-          w.member.transport.setPeers([peer(2n)]);
-          await w.advance(5000);
-          assert.equal(w.member.transport.link(2n)?.connected, false);
-          assert.ok(w.member.events.length > 0);
-          await w.member.transport.close();
-        },
-      ),
+      fc.property(fc.boolean(), fc.array(fc.uint8Array({ maxLength: 60 }), { maxLength: 4 }), async (magic, noise) => {
+        const w = await setUp();
+        await w.environmentAt(portOf(2n)).network.listen(addressOf(portOf(2n)), (connection) => {
+          if (magic) connection.write(text("QUORATE\0"));
+          connection.write(noise);
+          connection.onData(() => undefined);
+        });
+        w.member.transport.setPeers([peer(2n)]);
+        await w.advance(5000);
+        assert.equal(w.member.transport.link(2n)?.connected, false);
+        assert.ok(w.member.events.length > 0);
+        await w.member.transport.close();
+      }),
       { numRuns: 30 },
     );
   });

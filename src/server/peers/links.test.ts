@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { addressOf, peer, portOf, seededRandom, type TestMemberOptions, text } from "./testing/member.ts";
 import { createWorld, send, startPair, texts, type World } from "./testing/world.ts";
 import { FrameKind } from "./transport.ts";
@@ -100,7 +100,7 @@ suite("links", () => {
   test("over any number of resets each frame arrives at most once and in order", async () => {
     let total = 0;
     await fc.assert(
-      fc.asyncProperty(fc.integer(), async (seed) => {
+      fc.property(fc.integer(), async (seed) => {
         const w = await startPair({}, seed);
         const random = seededRandom(seed);
         fragmentWrites(w);

@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Address, Logger, MemberId } from "../../environment.ts";
 import { VirtualMachine } from "../../simulator/virtual/machine.ts";
 import { VirtualNetwork } from "../../simulator/virtual/network.ts";
@@ -183,7 +183,7 @@ suite("a connected peer that is not in the member list", () => {
 
   test("eventually has links in both directions if either member lists the other, and none otherwise", async () => {
     await fc.assert(
-      fc.asyncProperty(fc.array(fc.nat(), { minLength: 1, maxLength: 12 }), async (draws) => {
+      fc.property(fc.array(fc.nat(), { minLength: 1, maxLength: 12 }), async (draws) => {
         const net = new TestNetwork();
         const ids = [1n, 2n, 3n];
         const members = new Map<MemberId, Member>();

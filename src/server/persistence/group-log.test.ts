@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GroupLog } from "./group-log.ts";
 
 /** Reference model: a plain array with one epoch per entry. */
@@ -30,8 +30,8 @@ const anyStep: fc.Arbitrary<Step> = fc.oneof(
   fc.record({ do: fc.constant("forget" as const), part: fc.double({ min: 0, max: 1, noNaN: true }) }),
 );
 
-test("GroupLog matches a plain array of epochs under random operations", () => {
-  fc.assert(
+test("GroupLog matches a plain array of epochs under random operations", async () => {
+  await fc.assert(
     fc.property(fc.array(anyStep, { maxLength: 30 }), (steps) => {
       const model = new ReferenceLog();
       const log = new GroupLog({ index: 0, epoch: 0 });

@@ -132,7 +132,7 @@ export class HeldFileDisk implements Disk {
     const { clock, logger } = this.#environment;
     let waitedMs = 0;
     let reportAtMs = FIRST_REPORT_MS;
-    for (let heldSince: number | undefined; ; ) {
+    for (let heldSince: number | undefined; ;) {
       try {
         const result = await call();
         if (waitedMs >= FIRST_REPORT_MS) logger.info({ path }, `${path} is no longer held`);

@@ -17,7 +17,7 @@ async function coveredLog(seed: number, { pauseMs = 0, bytes = LARGE } = {}) {
   const group = running.storage.group(0);
   let index = 0;
   const write = async (count: number) => {
-    for (const end = index + count; index < end; ) {
+    for (const end = index + count; index < end;) {
       index++;
       group.write(writeOf(index, { entries: [entry(index, 1, dataOf(index, bytes))] }));
       await (pauseMs > 0 ? machine.advance(pauseMs) : machine.settle());

@@ -19,7 +19,7 @@ export async function resyncTail(
     const file = await disk.open(newest.path, "write");
     try {
       const batch = new Uint8Array(newest.end - newest.lastBatch);
-      for (let at = 0; at < batch.length; ) {
+      for (let at = 0; at < batch.length;) {
         const read = await file.read(batch.subarray(at), newest.lastBatch + at);
         if (read === 0) break;
         at += read;

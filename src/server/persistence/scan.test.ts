@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { crc32 } from "node:zlib";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { BatchEncoder, decodeCommit, nextChain } from "./batch.ts";
 import { type DecodedRecord, decodeRecord, type LogRecord, RecordType } from "./record.ts";
 import { inspectRest, scanBatches } from "./scan.ts";
@@ -82,8 +82,8 @@ const anyRecord: fc.Arbitrary<LogRecord> = fc.record({
 });
 const anyBatches = fc.array(fc.array(anyRecord, { maxLength: 6 }), { maxLength: 6 });
 
-test("a scan of a zero-padded segment returns exactly the encoded batches, and finds only zeros after them", () => {
-  fc.assert(
+test("a scan of a zero-padded segment returns exactly the encoded batches, and finds only zeros after them", async () => {
+  await fc.assert(
     fc.property(anyBatches, (batches) => {
       const { bytes, ends } = segmentOf(batches);
       const found = scan(bytes);
@@ -99,8 +99,8 @@ test("a scan of a zero-padded segment returns exactly the encoded batches, and f
   );
 });
 
-test("a corrupt byte is harmless or stops the scan at its batch, in which case inspectRest() detects any later batch", () => {
-  fc.assert(
+test("a corrupt byte is harmless or stops the scan at its batch, in which case inspectRest() detects any later batch", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.array(anyRecord, { minLength: 1, maxLength: 3 }), { minLength: 2, maxLength: 5 }),
       fc.nat(),
@@ -161,8 +161,8 @@ test("a batch with the wrong offset, segment seed, chain hash or number is rejec
   }
 });
 
-test("random bytes yield no batches and do not throw", () => {
-  fc.assert(
+test("random bytes yield no batches and do not throw", async () => {
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 2000 }), (noise) => {
       const bytes = Buffer.concat([encodeSegmentHeader(header), noise]);
       const found = scan(bytes);

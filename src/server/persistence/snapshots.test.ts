@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { QuorateError } from "../../errors.ts";
 import { blockBytes } from "./snapshot-format.ts";
 import type { GroupStorage } from "./storage.ts";
@@ -19,7 +19,7 @@ const pattern = Buffer.from(Array.from({ length: 3 * blockBytes + 77 }, (_, at) 
 
 test("any range of the content can be read back, regardless of the chunk size used to write it", async () => {
   await fc.assert(
-    fc.asyncProperty(
+    fc.property(
       fc.constantFrom(0, 1, blockBytes - 1, blockBytes, blockBytes + 1, 3 * blockBytes, pattern.length),
       fc.integer({ min: 1, max: 200_000 }),
       fc.array(fc.tuple(fc.nat(pattern.length + 10), fc.nat(pattern.length)), { maxLength: 10 }),

@@ -50,8 +50,7 @@ const NOT_AWAITED: CommandResult = { type: "done", revision: 0 };
 export type SnapshotSource = Pick<GroupStorage, "openSnapshot">;
 
 type WorkItem =
-  | { readonly type: "entry"; readonly entry: Entry }
-  | { readonly type: "install"; readonly meta: SnapshotMeta };
+  { readonly type: "entry"; readonly entry: Entry } | { readonly type: "install"; readonly meta: SnapshotMeta };
 
 /** A batch whose first `results.length` commands are applied. */
 interface PartialBatch {
@@ -374,7 +373,7 @@ async function loadSnapshot(storage: SnapshotSource, index: number): Promise<Loa
     if (meta.index < index)
       throw new InvariantViolation(`the newest snapshot is at index ${meta.index}, expected at least ${index}`);
     const loader = new KeyspaceLoader();
-    for (let offset = 0; offset < size; ) {
+    for (let offset = 0; offset < size;) {
       const chunk = await reader.read(offset, LOAD_CHUNK_BYTES);
       if (chunk.length <= 0)
         throw new InvariantViolation(`the snapshot at index ${meta.index} ends at ${offset} of ${size} bytes`);

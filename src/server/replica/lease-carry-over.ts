@@ -114,7 +114,7 @@ export class LeaseCarryOver {
     if (previousEpoch === 0 || keyspace().leases.size === 0) return;
     let until = clock.now() + CARRY_OVER_MS;
     const ask = async (member: MemberId): Promise<void> => {
-      for (let offset = 0; leaderEpoch() === epoch && clock.now() < until; ) {
+      for (let offset = 0; leaderEpoch() === epoch && clock.now() < until;) {
         let page: unknown;
         try {
           page = await requestReport(member, { epoch: previousEpoch, offset });

@@ -145,7 +145,7 @@ export class Proposer {
     // A single voter sends no messages, and its log already combines the writes that arrive during a sync.
     const replicates = role === "leader" && status.membership.voters.length > 1;
     if (replicates && allowance > 0 && this.#delay.waits(status, this.#backlog(), now)) return;
-    for (let left = allowance; role === "leader" && left > 0 && !this.#proposals.hasUrgent; ) {
+    for (let left = allowance; role === "leader" && left > 0 && !this.#proposals.hasUrgent;) {
       const queued = this.#forwarded.shift();
       if (queued === undefined) break;
       left -= batchWeight(queued.forwarded.batch);

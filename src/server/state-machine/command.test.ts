@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encodePutRequest } from "../../shared/wire/kv-codec.ts";
 import { type Command, CommandKind, decodeCommand, encodeCommand, rawCommand } from "./command.ts";
 import { command as generated } from "./testing/arbitraries.ts";
@@ -46,8 +46,8 @@ const command: fc.Arbitrary<Command> = fc.oneof(
   fc.record({ type: fc.constant("memberUpdate" as const), id: uint64, peerUrls: texts }, { noNullPrototype: true }),
 );
 
-test("a command round-trips through encoding and decoding", () => {
-  fc.assert(
+test("a command round-trips through encoding and decoding", async () => {
+  await fc.assert(
     fc.property(command, (one) => {
       assert.deepEqual(decodeCommand(encodeCommand(one)), one);
     }),
@@ -66,8 +66,8 @@ test("a client's request bytes are stored unchanged after the kind byte", () => 
   );
 });
 
-test("arbitrary bytes either decode to a command or throw MALFORMED_COMMAND or MALFORMED_REQUEST", () => {
-  fc.assert(
+test("arbitrary bytes either decode to a command or throw MALFORMED_COMMAND or MALFORMED_REQUEST", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 14 }), fc.uint8Array({ maxLength: 24 }), (kind, rest) => {
       try {
         decodeCommand(Uint8Array.of(kind, ...rest));

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { History } from "./history.ts";
 import { type KeyRecord, makeRecord } from "./record.ts";
 
@@ -13,7 +13,7 @@ function change(revision: number, sub: number): KeyRecord {
   return makeRecord("k", revision, revision, 1, "", 0n, sub, false, null);
 }
 
-test("changes, totals and searches match a plain array, across block boundaries and drops", () => {
+test("changes, totals and searches match a plain array, across block boundaries and drops", async () => {
   const step = fc.oneof(
     {
       weight: 4,
@@ -36,7 +36,7 @@ test("changes, totals and searches match a plain array, across block boundaries 
       }),
     },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 3, maxLength: 20 }), (steps) => {
       const history = new History();
       const all: ModelChange[] = [];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { KeyValue } from "../../shared/wire/kv.ts";
 import { NO_RANGE } from "../../shared/wire/request-codec.ts";
 import { CommandKind, encodeCommand } from "./command.ts";
@@ -118,8 +118,8 @@ const step = fc.oneof(
   { weight: 1, arbitrary: fc.constant({ type: "thaw" as const }) },
 );
 
-test("results and observable state match the reference model under random commands, sweeps, freezes and restores", () => {
-  fc.assert(
+test("results and observable state match the reference model under random commands, sweeps, freezes and restores", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 5, maxLength: 60, size: "max" }), (steps) => {
       const model = new Model();
       let keyspace = new Keyspace();

@@ -1,15 +1,15 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Lessor } from "./lessor.ts";
 import { type DeadlineEntry, DeadlineHeap } from "./lessor-heap.ts";
 
-test("the heap returns the earliest deadline first after any reschedules and removals", () => {
+test("the heap returns the earliest deadline first after any reschedules and removals", async () => {
   const step = fc.oneof(
     fc.record({ op: fc.constant("set" as const), which: fc.nat(20), at: fc.nat(50) }),
     fc.record({ op: fc.constant("remove" as const), which: fc.nat(20), at: fc.constant(0) }),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 200 }), (steps) => {
       const heap = new DeadlineHeap<DeadlineEntry>();
       const entries = Array.from({ length: 21 }, (): DeadlineEntry => ({ at: 0, slot: -1 }));
@@ -193,14 +193,14 @@ test("the first renewal resets a checkpoint written by the previous leader", () 
   assert.deepEqual(lessor.checkpoints(99_000), [{ id: 2n, remainingTtl: 0 }]);
 });
 
-test("random grants, renewals, revocations and promotions match a reference model", () => {
+test("random grants, renewals, revocations and promotions match a reference model", async () => {
   const step = fc.record({
     op: fc.constantFrom("grant", "renew", "revoke", "wait", "expire", "promote"),
     id: fc.bigInt({ min: 1n, max: 6n }),
     ttl: fc.integer({ min: 1, max: 5 }),
     wait: fc.integer({ min: 1, max: 4_000 }),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 150 }), (steps) => {
       const lessor = new Lessor({ retryMs: 3_000 });
       const model = new Map<bigint, { ttl: number; deadline: number; reportAt: number }>();

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { decodeMemberContext, encodeMemberContext, type Member, type MemberContext } from "./members.ts";
 import { bytesOf, codeOf, Driver, loadSnapshot } from "./testing/driver.ts";
 
@@ -23,8 +23,8 @@ const context: fc.Arbitrary<MemberContext> = fc.oneof(
   id.map((one): MemberContext => ({ op: "promote", id: one })),
 );
 
-test("a member context round-trips through encoding and decoding", () => {
-  fc.assert(
+test("a member context round-trips through encoding and decoding", async () => {
+  await fc.assert(
     fc.property(context, (one) => {
       assert.deepEqual(decodeMemberContext(encodeMemberContext(one)), one);
     }),

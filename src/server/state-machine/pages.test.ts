@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { RangeRequest, RangeResult, ResponseHeader } from "../../shared/wire/kv.ts";
 import { encodeRangeResponse } from "../../shared/wire/kv-codec.ts";
 import { NO_RANGE } from "../../shared/wire/request-codec.ts";
@@ -20,8 +20,8 @@ function whole(pages: readonly RangeResult[]): unknown {
   return { kvs: pages.flatMap(({ kvs }) => kvs.map(plain)), more: last?.more, count: last?.count };
 }
 
-test("the concatenated pages equal the range at the starting revision, despite writes between pages", () => {
-  fc.assert(
+test("the concatenated pages equal the range at the starting revision, despite writes between pages", async () => {
+  await fc.assert(
     fc.property(
       fc.integer({ min: 1, max: 20_000 }),
       fc.constantFrom(0, 1, 7, 99, 100, 101),

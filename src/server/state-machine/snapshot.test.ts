@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { QuorateError } from "../../errors.ts";
 import { Crc32c } from "./crc32c.ts";
 import { KeyspaceLoader } from "./keyspace.ts";
@@ -130,10 +130,10 @@ test("a snapshot with missing or trailing bytes, a wrong magic or version, or an
   assert.throws(() => loadSnapshot(Uint8Array.of(255, 255, 255, 255)), /a block of 4294967295 bytes/);
 });
 
-test("a corrupted snapshot is either rejected with a QuorateError or loads as a working keyspace", () => {
+test("a corrupted snapshot is either rejected with a QuorateError or loads as a working keyspace", async () => {
   const bytes = bytesOf(createPopulatedDriver().keyspace.freeze(), 200);
   let rejected = 0;
-  fc.assert(
+  await fc.assert(
     fc.property(fc.nat(5000), fc.integer({ min: 1, max: 255 }), fc.nat(3), (position, flip, count) => {
       const damaged = bytes.slice();
       for (let i = 0; i <= count; i++) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type KeyRecord, makeRecord, makeTombstone } from "./record.ts";
 import { Tree } from "./tree.ts";
 
@@ -67,8 +67,8 @@ const step = fc.oneof(
   { weight: 4, arbitrary: fc.record({ type: fc.constant("look" as const), from: key, to, liveOnly: fc.boolean() }) },
 );
 
-test("a tree and its clones each match their own reference model under any interleaving of changes", () => {
-  fc.assert(
+test("a tree and its clones each match their own reference model under any interleaving of changes", async () => {
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 10, maxLength: 150, size: "max" }), (steps) => {
       const pairs: TreeAndModel[] = [{ tree: new Tree(), model: [] }];
       let pair = pairs[0] as TreeAndModel;
@@ -134,8 +134,8 @@ test("a tree and its clones each match their own reference model under any inter
   );
 });
 
-test("a bulk-loaded tree matches the model, before and after further changes", () => {
-  fc.assert(
+test("a bulk-loaded tree matches the model, before and after further changes", async () => {
+  await fc.assert(
     fc.property(fc.nat(3000), fc.array(key, { maxLength: 40 }), (size, changes) => {
       const builder = Tree.builder();
       const model: KeyRecord[] = [];

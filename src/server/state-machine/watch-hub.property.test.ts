@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Client, History, matches, request } from "./testing/watch-fixture.ts";
 import type { Watcher } from "./watch.ts";
 import { WatchHub } from "./watch-hub.ts";
 
-test("every watcher receives exactly the matching changes from its start revision, in order, or is notified of a compaction", () => {
+test("every watcher receives exactly the matching changes from its start revision, in order, or is notified of a compaction", async () => {
   const keys = ["a", "b", "ba", "c"];
   const step = fc.oneof(
     { weight: 6, arbitrary: fc.record({ op: fc.constant("change" as const), which: fc.nat(15), del: fc.nat(15) }) },
@@ -32,7 +32,7 @@ test("every watcher receives exactly the matching changes from its start revisio
     { weight: 1, arbitrary: fc.record({ op: fc.constant("compact" as const), back: fc.nat(6) }) },
     { weight: 1, arbitrary: fc.record({ op: fc.constant("replace" as const), ahead: fc.nat(3) }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { minLength: 30, maxLength: 150 }), (steps) => {
       const history = new History();
       let woken = false;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import test from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { formatDuration, parseDuration } from "./duration.ts";
 
 test("parses Go's duration syntax", () => {
@@ -33,8 +33,8 @@ test("parses Go's duration syntax", () => {
   for (const [text, ms] of cases) assert.equal(parseDuration(text), ms, text);
 });
 
-test("a formatted duration parses to the same value", () => {
-  fc.assert(
+test("a formatted duration parses to the same value", async () => {
+  await fc.assert(
     fc.property(fc.integer({ min: 0, max: 1e9 }), (ms) => {
       assert.equal(Math.round(parseDuration(formatDuration(ms)) ?? -1), ms);
     }),

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type IntervalEnd, IntervalTree } from "./interval-tree.ts";
 
 interface Item {
@@ -9,7 +9,7 @@ interface Item {
 
 const key = fc.string({ unit: fc.constantFrom("a", "b", "c", "\0", "\xff"), maxLength: 3 });
 
-test("stab() finds exactly the values whose interval contains the key", () => {
+test("stab() finds exactly the values whose interval contains the key", async () => {
   const items = Array.from({ length: 4 }, (_, name): Item => ({ name }));
   const step = fc.record({
     insert: fc.boolean(),
@@ -17,7 +17,7 @@ test("stab() finds exactly the values whose interval contains the key", () => {
     to: fc.option(key, { nil: null }),
     itemIndex: fc.nat(3),
   });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 120 }), fc.array(key, { minLength: 1, maxLength: 10 }), (steps, probes) => {
       const tree = new IntervalTree<Item>();
       let model: { from: string; to: IntervalEnd; item: Item }[] = [];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame, windowUpdateFrame } from "./http2/frames.ts";
 import { prefixed, type RawClient, requestFields, Script } from "./testing/raw-client.ts";
 import { bytesOf, TestServer } from "./testing/test-server.ts";
@@ -80,8 +80,8 @@ test("the server's responses are the same wherever the client's input is split i
   assert.deepEqual(play(Array.from(BYTES, (byte) => Uint8Array.of(byte))), EXPECTED);
 });
 
-test("the outcome is the same when the input arrives in random chunks", () => {
-  fc.assert(
+test("the outcome is the same when the input arrives in random chunks", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(BYTES.length), { maxLength: 30, size: "max" }), (cuts) => {
       const sorted = [0, ...cuts.sort((a, b) => a - b), BYTES.length];
       const chunks = sorted.slice(1).map((end, n) => BYTES.slice(sorted[n], end));
@@ -114,9 +114,9 @@ function assertSurvives(chunks: readonly Uint8Array[]): void {
   assert.equal(server.clock.pending, 0);
 }
 
-test("random bytes after the preface do not affect other clients", () => {
+test("random bytes after the preface do not affect other clients", async () => {
   const preface = new Script().preface();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.uint8Array({ maxLength: 100, size: "max" }), { maxLength: 10, size: "max" }), (chunks) => {
       assertSurvives([preface, ...chunks]);
     }),
@@ -124,12 +124,12 @@ test("random bytes after the preface do not affect other clients", () => {
   );
 });
 
-test("random frames do not affect other clients", () => {
+test("random frames do not affect other clients", async () => {
   const anyFrame = fc
     .tuple(fc.nat(10), fc.nat(255), fc.constantFrom(0, 1, 3, 5, 2), fc.uint8Array({ maxLength: 40 }))
     .map(([type, flags, stream, payload]) => frame(type, flags, stream, payload));
   const preface = new Script().preface();
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(anyFrame, { maxLength: 30, size: "max" }), (frames) => {
       const s = new Script();
       assertSurvives([preface, s.headers(1, requestFields("/t.T/Bidi")), s.call(3, "/t.T/Hold", "x"), ...frames]);
@@ -138,14 +138,14 @@ test("random frames do not affect other clients", () => {
   );
 });
 
-test("input with changed, dropped or duplicated bytes does not affect other clients", () => {
+test("input with changed, dropped or duplicated bytes does not affect other clients", async () => {
   const at = fc.nat(BYTES.length - 1);
   const mutation = fc.oneof(
     fc.tuple(fc.constant("change" as const), at, fc.nat(255)),
     fc.tuple(fc.constant("drop" as const), at, fc.nat(20)),
     fc.tuple(fc.constant("double" as const), at, fc.nat(60)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(mutation, { minLength: 1, maxLength: 4 }), at, (mutations, cut) => {
       let bytes = [...BYTES];
       for (const [kind, where, value] of mutations) {

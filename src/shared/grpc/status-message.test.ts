@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Field } from "./hpack/field.ts";
 import { percentDecode, percentEncode } from "./status-message.ts";
 
@@ -9,8 +9,8 @@ test("percent signs, control characters, non-ASCII characters and leading or tra
   assert.equal(percentEncode(" 100%\n naïve "), "%20100%25%0A na%C3%AFve%20");
 });
 
-test("any text within the size limit encodes to a valid field value and decodes to the original", () => {
-  fc.assert(
+test("any text within the size limit encodes to a valid field value and decodes to the original", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "binary" }), (text) => {
       const field = new Field("grpc-message", percentEncode(text));
       assert.equal(field.validationError, null);

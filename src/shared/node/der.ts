@@ -18,7 +18,7 @@ export function children(sequence: Element | undefined): Iterable<Element> {
 
 /** @throws MalformedDer */
 export function* elements(bytes: Buffer): Iterable<Element> {
-  for (let at = 0; at < bytes.length; ) {
+  for (let at = 0; at < bytes.length;) {
     const first = bytes[at + 1] ?? 0;
     const lengthBytes = first > 0x80 ? first - 0x80 : 0;
     const start = at + 2 + lengthBytes;

@@ -17,7 +17,7 @@ export function readPipe(fd: number): Socket {
  * @throws if the other end is closed
  */
 export function writePipe(fd: number, bytes: Uint8Array): void {
-  for (let at = 0; at < bytes.length; ) at += writeSync(fd, bytes, at);
+  for (let at = 0; at < bytes.length;) at += writeSync(fd, bytes, at);
 }
 
 /** Writes a worker thread's only message to a pipe. Calls `onDone` even if the other end is closed. */

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { byteString, byteStringOfText, bytesOf, conversion, portableConversion, textOf } from "./byte-string.ts";
 
 const everyByte = Uint8Array.from({ length: 256 }, (_, i) => i);
@@ -10,8 +10,8 @@ suite("byte strings", () => {
     ["the host's conversion", conversion],
     ["the portable conversion", portableConversion],
   ] as const) {
-    test(`${name} preserves every byte, at any offset`, () => {
-      fc.assert(
+    test(`${name} preserves every byte, at any offset`, async () => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 60 }), fc.nat(5), (bytes, offset) => {
           const string = converter.slice(bytes, 0, bytes.length);
           assert.deepEqual(
@@ -43,8 +43,8 @@ suite("byte strings", () => {
     assert.equal(portableConversion.slice(everyByte, 3, 250), conversion.slice(everyByte, 3, 250));
   });
 
-  test("byte strings sort in the same order as their bytes", () => {
-    fc.assert(
+  test("byte strings sort in the same order as their bytes", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 6 }), fc.uint8Array({ maxLength: 6 }), (a, b) => {
         const order = Buffer.compare(a, b);
         assert.equal(byteString(a) < byteString(b), order < 0);
@@ -69,9 +69,9 @@ suite("byte strings", () => {
     assert.throws(() => bytesOf("caf\u00e9 \u20ac"), /character 5 is U\+20ac, not a byte/);
   });
 
-  test("text round-trips through UTF-8, including a byte order mark", () => {
+  test("text round-trips through UTF-8, including a byte order mark", async () => {
     assert.equal(byteStringOfText("\u20ac"), "\u00e2\u0082\u00ac");
-    fc.assert(
+    await fc.assert(
       fc.property(fc.string({ unit: "grapheme" }), (text) => {
         assert.equal(textOf(byteStringOfText(text)), text);
       }),

@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { KeyIntervals } from "./key-intervals.ts";
 
 const key = fc.integer({ min: 0, max: 40 }).map((n) => String.fromCharCode(40 + n));
 
-test("has() is true if and only if an added interval contains the key", () => {
+test("has() is true if and only if an added interval contains the key", async () => {
   const interval = fc.record({ from: key, to: fc.oneof({ weight: 9, arbitrary: key }, fc.constant(null)) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(interval, { maxLength: 12 }), fc.array(interval, { maxLength: 6 }), (own, others) => {
       const intervals = new KeyIntervals();
       for (const { from, to } of own) intervals.add(from, to);
@@ -23,9 +23,9 @@ test("has() is true if and only if an added interval contains the key", () => {
   );
 });
 
-test("hasAll() is true if and only if every key of the range is in the set", () => {
+test("hasAll() is true if and only if every key of the range is in the set", async () => {
   const interval = fc.record({ from: key, to: fc.oneof({ weight: 9, arbitrary: key }, fc.constant(null)) });
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(interval, { maxLength: 12 }), interval, (all, { from, to }) => {
       const intervals = new KeyIntervals();
       for (const added of all) intervals.add(added.from, added.to);

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { create, type DescMessage, fromBinary, type MessageInitShape, toBinary } from "@bufbuild/protobuf";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { QuorateError } from "../../errors.ts";
 import { bytesOf } from "./byte-string.ts";
 import * as generated from "./gen/etcdserverpb/kv_pb.ts";
@@ -387,16 +387,16 @@ for (const { name, schema, message, init, encode, decode } of cases) {
   suite(name, () => {
     const generatedBytes = (m: unknown): Uint8Array => toBinary(schema, create(schema, init(m)));
 
-    test("encodes to the same bytes as the generated code", () => {
-      fc.assert(fc.property(message, (m) => assert.equal(hex(encode(m)), hex(generatedBytes(m)))));
+    test("encodes to the same bytes as the generated code", async () => {
+      await fc.assert(fc.property(message, (m) => assert.equal(hex(encode(m)), hex(generatedBytes(m)))));
     });
 
-    test("decodes the bytes that the generated code produces", () => {
-      fc.assert(fc.property(message, (m) => assert.deepEqual(decode(generatedBytes(m)), m)));
+    test("decodes the bytes that the generated code produces", async () => {
+      await fc.assert(fc.property(message, (m) => assert.deepEqual(decode(generatedBytes(m)), m)));
     });
 
-    test("merges two concatenated encodings as the generated code does", () => {
-      fc.assert(
+    test("merges two concatenated encodings as the generated code does", async () => {
+      await fc.assert(
         fc.property(message, message, (a, b) => {
           const joined = Buffer.concat([encode(a), encode(b)]);
           // Compare the messages by re-encoding them.
@@ -405,16 +405,16 @@ for (const { name, schema, message, init, encode, decode } of cases) {
       );
     });
 
-    test("skips unknown fields", () => {
-      fc.assert(
+    test("skips unknown fields", async () => {
+      await fc.assert(
         fc.property(message, (m) => {
           assert.deepEqual(decode(Buffer.concat([unknownFields(), encode(m), unknownFields()])), m);
         }),
       );
     });
 
-    test("truncated or corrupted input decodes to a message or throws a QuorateError", () => {
-      fc.assert(
+    test("truncated or corrupted input decodes to a message or throws a QuorateError", async () => {
+      await fc.assert(
         fc.property(message, fc.nat(), fc.nat(255), fc.nat(), (m, at, byte, cut) => {
           const damaged = Uint8Array.from(encode(m));
           if (damaged.length > 0) damaged[at % damaged.length] = byte;
@@ -430,8 +430,8 @@ for (const { name, schema, message, init, encode, decode } of cases) {
       );
     });
 
-    test("random bytes decode to a message or throw a QuorateError", () => {
-      fc.assert(
+    test("random bytes decode to a message or throw a QuorateError", async () => {
+      await fc.assert(
         fc.property(fc.uint8Array({ maxLength: 64 }), (any) => {
           try {
             decode(any);

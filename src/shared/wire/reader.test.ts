@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { BinaryWriter, WireType } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { Reader } from "./reader.ts";
 
@@ -20,8 +20,8 @@ function isMalformed(pattern: RegExp): (error: unknown) => boolean {
 }
 
 suite("reader", () => {
-  test("reads varints written by another protobuf implementation", () => {
-    fc.assert(
+  test("reads varints written by another protobuf implementation", async () => {
+    await fc.assert(
       fc.property(fc.bigInt({ min: -(1n << 63n), max: (1n << 63n) - 1n }), (value) => {
         const bytes = new BinaryWriter().int64(value).finish();
         const end = bytes.length;

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { suite, test } from "node:test";
 import { BinaryReader } from "@bufbuild/protobuf/wire";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InvariantViolation } from "../../errors.ts";
 import { Writer } from "./writer.ts";
 
@@ -13,7 +13,7 @@ function written(write: (w: Writer) => void): Uint8Array {
 }
 
 suite("writer", () => {
-  test("varints are minimally encoded, and readable by another protobuf implementation", () => {
+  test("varints are minimally encoded, and readable by another protobuf implementation", async () => {
     const edges = [0, 1, 127, 128, 16383, 16384, 2 ** 21 - 1, 2 ** 21, 2 ** 28 - 1, 2 ** 28, 2 ** 31, 2 ** 32 - 1];
     const large = [2 ** 32, 2 ** 35 - 1, 2 ** 35, 2 ** 42, 2 ** 49, Number.MAX_SAFE_INTEGER];
     const check = (value: number): void => {
@@ -26,10 +26,10 @@ suite("writer", () => {
       check(edge);
       if (edge > 0) check(-edge);
     }
-    fc.assert(fc.property(fc.maxSafeInteger(), check));
+    await fc.assert(fc.property(fc.maxSafeInteger(), check));
   });
 
-  test("bigints are readable by another protobuf implementation", () => {
+  test("bigints are readable by another protobuf implementation", async () => {
     const check = (value: bigint): void => {
       const bytes = written((w) => w.varint64(value));
       assert.equal(new BinaryReader(bytes).uint64(), BigInt.asUintN(64, value));
@@ -39,7 +39,7 @@ suite("writer", () => {
       check(1n << bit);
       check((1n << bit) - 1n);
     }
-    fc.assert(fc.property(fc.bigInt({ min: -(1n << 63n), max: (1n << 64n) - 1n }), check));
+    await fc.assert(fc.property(fc.bigInt({ min: -(1n << 63n), max: (1n << 64n) - 1n }), check));
   });
 
   test("rejects a number that is not a safe integer", () => {

@@ -38,7 +38,7 @@ export async function shrink(
     best = result;
     return true;
   };
-  for (let parts = 2; keptIndexes.length > 0 && !shouldStop(); ) {
+  for (let parts = 2; keptIndexes.length > 0 && !shouldStop();) {
     const size = Math.ceil(keptIndexes.length / parts);
     let smaller = false;
     for (let from = 0; from < keptIndexes.length && !shouldStop(); from += size) {

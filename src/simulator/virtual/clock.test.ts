@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ClockRate, VirtualClock } from "./clock.ts";
 import { VirtualProcess } from "./process.ts";
 import { settle } from "./testing/settle.ts";
@@ -24,7 +24,7 @@ test("a timer fires when its clock reaches the due time, despite rate changes an
     { maxLength: 20 },
   );
   await fc.assert(
-    fc.asyncProperty(script, fc.double({ min: 0, max: 1e6, noNaN: true }), async (steps, begins) => {
+    fc.property(script, fc.double({ min: 0, max: 1e6, noNaN: true }), async (steps, begins) => {
       const timeline = new Timeline(settle);
       await timeline.run(begins);
       const { clock, rate } = clockOn(timeline);
@@ -107,7 +107,9 @@ test("a cancelled timer does not fire, even if it became due while the process w
   const timeline = new Timeline(settle);
   const { clock, process } = clockOn(timeline);
   let fired = 0;
-  const count = (): void => void fired++;
+  const count = (): void => {
+    fired++;
+  };
   clock.after(10, count).cancel();
   const waits = clock.after(20, count);
   const early = clock.after(15, () => waits.cancel());

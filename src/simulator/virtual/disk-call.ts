@@ -7,16 +7,7 @@ import type { Action, Timeline } from "./timeline.ts";
 export type DelayRange = readonly [min: number, max: number];
 
 export type DiskOperation =
-  | "open"
-  | "list"
-  | "read"
-  | "write"
-  | "sync"
-  | "truncate"
-  | "close"
-  | "rename"
-  | "remove"
-  | "lock";
+  "open" | "list" | "read" | "write" | "sync" | "truncate" | "close" | "rename" | "remove" | "lock";
 
 /**
  * The durations of disk operations. `readMs` also applies to metadata operations, `writeMs` to truncation, and `syncMs`

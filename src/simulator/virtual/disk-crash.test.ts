@@ -1,15 +1,15 @@
 /** Tests which data survives on the simulated disk after a process kill and after a power failure. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { SeededRandom } from "../../server/consensus/random.ts";
 import { Inode } from "./inode.ts";
 import { bytes, MachineFixture, text } from "./testing/fixture.ts";
 
-test("after a power failure, each unsynced sector and the file size are either old or new", () => {
+test("after a power failure, each unsynced sector and the file size are either old or new", async () => {
   const write = fc.record({ offset: fc.nat(6000), size: fc.integer({ min: 1, max: 3000 }) });
   const step = fc.oneof(write, fc.record({ truncate: fc.nat(8000) }), fc.constant("sync" as const));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.integer(), fc.array(step, { maxLength: 15 }), (seed, steps) => {
       const inode = new Inode("file");
       const copy = (): Uint8Array => {

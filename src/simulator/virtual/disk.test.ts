@@ -1,7 +1,7 @@
 /** Tests the simulated disk's guarantees and fault injection. Crash behaviour is tested in disk-crash.test.ts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Disk, DiskFile } from "../../environment.ts";
 import type { VirtualDisk } from "./disk.ts";
 import type { VirtualMachine } from "./machine.ts";
@@ -58,7 +58,7 @@ test("the buffers of a vectored write are stored consecutively, files grow and s
   const piece = fc.record({ offset: fc.nat(20_000), sizes: fc.array(fc.nat(9_000), { maxLength: 4 }) });
   const cut = fc.record({ truncate: fc.nat(30_000) });
   await fc.assert(
-    fc.asyncProperty(fc.integer(), fc.array(fc.oneof(piece, cut), { maxLength: 12 }), async (seed, steps) => {
+    fc.property(fc.integer(), fc.array(fc.oneof(piece, cut), { maxLength: 12 }), async (seed, steps) => {
       const fixture = setUp(seed);
       const file = await fixture.until(fixture.disk.open("file", "write"));
       let model = new Uint8Array(0);

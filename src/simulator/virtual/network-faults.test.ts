@@ -3,7 +3,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Connection } from "../../environment.ts";
 import { type ConnectionPair, connectPair } from "./testing/connection-pair.ts";
 import { bytes, MachineFixture, text } from "./testing/fixture.ts";
@@ -41,7 +41,7 @@ test("under any sequence of faults, the received bytes are a prefix of the sent 
     wait: fc.double({ min: 0, max: 3, noNaN: true }),
   });
   await fc.assert(
-    fc.asyncProperty(fc.integer(), fc.array(step, { minLength: 5, maxLength: 60 }), async (seed, steps) => {
+    fc.property(fc.integer(), fc.array(step, { minLength: 5, maxLength: 60 }), async (seed, steps) => {
       const sim = new MachineFixture(seed, { chunking: true, maxDelayMs: 2 });
       sim.network.tcpTimeoutMs = 8;
       sim.network.retransmitMs = 5;

@@ -1,7 +1,7 @@
 /** Tests the simulated network's guarantees. Network and machine faults are tested in network-faults.test.ts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { Connection } from "../../environment.ts";
 import { connectPair } from "./testing/connection-pair.ts";
 import { bytes, MachineFixture, text } from "./testing/fixture.ts";
@@ -15,7 +15,7 @@ test("bytes arrive in order and unchanged, however they are split, merged, delay
     bufferBytes: fc.integer({ min: 1000, max: 70_000 }),
   });
   await fc.assert(
-    fc.asyncProperty(script, async ({ seed, chunking, sizes, pauses, bufferBytes }) => {
+    fc.property(script, async ({ seed, chunking, sizes, pauses, bufferBytes }) => {
       const pair = await connectPair(new MachineFixture(seed, { chunking }));
       pair.sim.network.bufferBytes = bufferBytes;
       const sent: Uint8Array[] = [];

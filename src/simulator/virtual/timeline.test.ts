@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { settle } from "./testing/settle.ts";
 import { type Action, Timeline } from "./timeline.ts";
 
@@ -10,7 +10,7 @@ test("events run in time order, and in scheduling order when their times are equ
     { maxLength: 60 },
   );
   await fc.assert(
-    fc.asyncProperty(script, async (events) => {
+    fc.property(script, async (events) => {
       const timeline = new Timeline(settle);
       const seen: { at: number; order: number }[] = [];
       let order = 0;

@@ -53,7 +53,7 @@ test("producers and idle consumers leave a broker that is cut off from the contr
   const listedBy = async (server) => JSON.parse(await server.kcat(["-L", "-J"])).brokers.length;
   await eventually("the broker is fenced", async () => assert.equal(await listedBy(healthy), 2), LIMIT);
   assert.equal(await listedBy(victim), 3);
-  await Promise.all([publish(topic, "during"), publish(await open(), "new client")]);
+  await Promise.all([publish(topic, "during"), open().then((opened) => publish(opened, "new client"))]);
   await areHandled(3);
 });
 

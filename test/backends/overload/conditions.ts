@@ -59,7 +59,7 @@ export class Conditions {
       texts.push(`at ${start} ${kind} ${this.#addPhase(kind, start, ms, bounds)}`.trim());
       const add = (at: number) => this.calls.push({ at: Math.floor(at), timeoutMs: pick(timeoutsMs), kind });
       if (kind === "burst") for (let n = random.between(bounds.maxBurst / 2, bounds.maxBurst); n > 0; n--) add(start);
-      for (let at = start; kind !== "idle" && at < start + ms; ) {
+      for (let at = start; kind !== "idle" && at < start + ms;) {
         add(at);
         at += isRegular ? gapMs : -gapMs * Math.log(1 - random.fraction());
       }

@@ -47,7 +47,9 @@ export async function exercise(q): Promise<number> {
 /** Records the messages of the warnings with a code. */
 export function warningsWith(code: string): { messages: string[] } & Disposable {
   const messages: string[] = [];
-  const listener = (warning): void => void (warning.code === code && messages.push(warning.message));
+  const listener = (warning): void => {
+    if (warning.code === code) messages.push(warning.message);
+  };
   process.on("warning", listener);
   return { messages, [Symbol.dispose]: () => void process.off("warning", listener) };
 }

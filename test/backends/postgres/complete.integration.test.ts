@@ -87,7 +87,10 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
         await (isLostFirst ? other.tasks.type("job").handle("b").result(LIMIT) : checked.promise);
       };
       work(async (tasks) => {
-        if (tasks.length === 1) return void (await (await completingAll(app, tasks)).commit());
+        if (tasks.length === 1) {
+          await (await completingAll(app, tasks)).commit();
+          return;
+        }
         tasks.sort((x, y) => x.id.localeCompare(y.id));
         const tx = await app.begin();
         for (const { input } of tasks) await tx.insert(input);

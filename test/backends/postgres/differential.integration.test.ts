@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
@@ -108,7 +108,7 @@ describe("the PostgreSQL store", { skip: missing(POSTGRES) }, () => {
   after(() => server?.stop());
 
   test("responds to random requests, and reports their events, as a member does", async () => {
-    const property = fc.asyncProperty(
+    const property = fc.property(
       fc.array(call.filter(isPortable), { minLength: 80, maxLength: 120 }),
       async (calls) => {
         await using q = await connect(server.connectionString, { schema: randomUUID(), connectTimeoutMs: 60_000 });
@@ -131,7 +131,7 @@ describe("the PostgreSQL store", { skip: missing(POSTGRES) }, () => {
     { kind: "batches that create keys", write: batchOfCreations, numRuns: 4 },
   ]) {
     test(`applies ${kind}, and reports them to a watch of any range, as a member does`, async () => {
-      const property = fc.asyncProperty(fc.array(write, { minLength: 60, maxLength: 80 }), async (calls) => {
+      const property = fc.property(fc.array(write, { minLength: 60, maxLength: 80 }), async (calls) => {
         await using q = await connect(server.connectionString, { schema: randomUUID(), connectTimeoutMs: 60_000 });
         await using model = new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
         using _keepAlive = setInterval(() => undefined, 1_000);

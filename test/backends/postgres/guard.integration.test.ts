@@ -181,7 +181,13 @@ describe("tx.guard", { skip: missing(POSTGRES) || missing(PGBOUNCER), concurrenc
     const lock = await app.q.lock("a").acquire();
     const { client } = await app.begin();
     await app.q.inTransaction({ query: async (...args) => (await client.query(...args)).rows }).guard(lock);
-    await app.q.inTransaction({ query: async (...args) => void (await client.query(...args)) }).guard(lock);
+    await app.q
+      .inTransaction({
+        query: async (...args) => {
+          await client.query(...args);
+        },
+      })
+      .guard(lock);
     assert.equal((await client.query("COMMIT")).command, "COMMIT");
     const query = (...args) => client.query(...args).catch((cause) => Promise.reject(new Error("failed", { cause })));
     await assert.rejects(app.q.inTransaction({ query }).guard(lock), { message: /not in a transaction/ });

@@ -1,7 +1,7 @@
 /** Sends the same random writes of task keys to PostgreSQL and to the in-memory keyspace, and compares responses and events. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { comparison, deleteOp, getOp, isAbsent, prefixRange, putOp } from "../../../src/client/kv/requests.ts";
@@ -89,7 +89,7 @@ test("routed writes have a member's responses and events", { skip: missing(POSTG
   for (const store of stores) for (const id of [7n, -3n]) await store.grantLease(600, id, LIMIT);
   const last = { compare: [], success: KEYS.map((name) => putOp(name, "last")), failure: [] };
   let revision = 0;
-  for (const drawn of [...fc.sample(request, { numRuns: 500, seed: 1 }), last]) {
+  for (const drawn of [...(await fc.sample(request, { numRuns: 500, seed: 1 })), last]) {
     const { kvs, header } = await model.range(getOp("task/", prefixRange("task/")).request, LIMIT);
     const txn = resolve(drawn, new Map(kvs.map((kv) => [kv.key, kv])), header.revision);
     const [actual, expected] = await Promise.all(

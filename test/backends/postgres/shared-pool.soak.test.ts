@@ -105,7 +105,10 @@ for (const kind of ["task", "step", "batch"]) {
     const writers = [1, 2].map(async () => {
       while (!stop.signal.aborted) await transaction(visit).catch(({ message }) => disturbed.push(message));
     });
-    running.defer(async () => void (stop.abort(), await Promise.all(writers)));
+    running.defer(async () => {
+      stop.abort();
+      await Promise.all(writers);
+    });
 
     // Every round reuses the IDs, while rows of earlier completions may still exist.
     for (let round = 0; round < ROUNDS; round++) {

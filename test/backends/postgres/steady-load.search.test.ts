@@ -42,7 +42,14 @@ test("table and index sizes level off under steady load", { skip: missing(POSTGR
   const tasks = q.tasks.define("steady", () => ++done.tasks, { keepMs: 10_000 });
   const queue = q.queue("steady");
   stack.use(tasks.start({ concurrency: 8 }));
-  stack.use(queue.process(() => void done.messages++, { concurrency: 8 }));
+  stack.use(
+    queue.process(
+      () => {
+        done.messages++;
+      },
+      { concurrency: 8 },
+    ),
+  );
 
   const samples = [];
   const started = performance.now();

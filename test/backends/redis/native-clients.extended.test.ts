@@ -34,7 +34,9 @@ function redisPy(port: number, name: string): NativeLock {
   };
   return {
     acquire: async (blocking) => (await send(blocking ? "acquire" : "try")) === "True",
-    release: async () => void (await send("release")),
+    release: async () => {
+      await send("release");
+    },
     [Symbol.dispose]: () => void child.kill(),
   };
 }

@@ -1,7 +1,7 @@
 /** Sends values that look like markers through a client that could decrypt them, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { text } from "../../../src/client/kv/codec.ts";
@@ -137,7 +137,7 @@ async function passTexts({ run }, messages) {
 for (const [name, codec, arbitrary, example] of CODECS) {
   test(`${name}: a lookalike is read as it was written`, async () => {
     const tasks = new TaskCodec("t", codec, new Map([["secret", CODEC]]));
-    const property = fc.asyncProperty(arbitrary, async (value) => {
+    const property = fc.property(arbitrary, async (value) => {
       const forms = [copy(tasks.storeTaskInput(value, "submit", false))];
       forms.push(JSON.parse(Buffer.from(tasks.encodeOutput(value, "result"), "latin1").toString()));
       for (const stored of forms) {
@@ -148,7 +148,7 @@ for (const [name, codec, arbitrary, example] of CODECS) {
   });
 
   test(`${name}: a lookalike passes every entrance unchanged`, async () => {
-    const property = fc.asyncProperty(arbitrary, (value) => inWorld((world) => passValue(world, value), codec));
+    const property = fc.property(arbitrary, (value) => inWorld((world) => passValue(world, value), codec));
     await fc.assert(property, { numRuns: 2, examples: [[example]], endOnFailure: true });
   });
 }

@@ -13,7 +13,9 @@ async function endless(input, task) {
     task.log("SECRET é log");
     await task.progress("SECRET progress");
     await task.publish("value", "SECRET é value");
-    await task.step("stream", async (step) => void (await Promise.all(ENTRIES.map((each) => step.append("s", each)))));
+    await task.step("stream", async (step) => {
+      await Promise.all(ENTRIES.map((each) => step.append("s", each)));
+    });
     await (await task.receiveRequest("ask")).reply("SECRET reply");
   }
   if ((await task.receive("next")) === "end") return [input, await task.receive("carried")];

@@ -29,7 +29,10 @@ async function startShop(t, name: string, hubUrl: string) {
     assert.ok(message instanceof Object, `the shop ${name} exited`);
     return message.result;
   };
-  const kill = async () => void (child.kill("SIGKILL"), await exited);
+  const kill = async () => {
+    child.kill("SIGKILL");
+    await exited;
+  };
   t.after(kill);
   await reply();
   const call = (...message) => (child.send(message), reply());

@@ -202,7 +202,7 @@ describe("npm etcd3", { timeout: 600_000 }, () => {
       const rounds = 3;
       await client.put("guarded").value(0);
       const contend = async (contender: Etcd3): Promise<void> => {
-        for (let round = 0; round < rounds; ) {
+        for (let round = 0; round < rounds;) {
           const lock = contender.lock("mutex").ttl(10);
           try {
             await lock.acquire();

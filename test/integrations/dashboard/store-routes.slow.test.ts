@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { escapeBytes, unescapeBytes } from "../../../src/dashboard/routes/escaped-bytes.ts";
 import { refused, saga } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
@@ -13,11 +13,11 @@ before(async () => {
 });
 after(() => d.close());
 
-test("unescapeBytes() restores any bytes that escapeBytes() escaped, and rejects an invalid escape sequence", () => {
+test("unescapeBytes() restores any bytes that escapeBytes() escaped, and rejects an invalid escape sequence", async () => {
   const text = fc
     .string({ unit: fc.constantFrom(...Array.from("\\rx0é\r\n\u0085\ufeff😀")) })
     .map((one) => Buffer.from(one));
-  fc.assert(
+  await fc.assert(
     fc.property(fc.oneof(fc.uint8Array(), text), fc.boolean(), (bytes, multiline) => {
       assert.deepEqual(unescapeBytes(escapeBytes(bytes, { multiline })), Buffer.from(bytes));
     }),
@@ -34,7 +34,7 @@ test("key listing returns each key and folder exactly once across pages", async 
     ),
   );
   const found: string[] = [];
-  for (let cursor: string | null = ""; cursor !== null; ) {
+  for (let cursor: string | null = ""; cursor !== null;) {
     const page: { rows: readonly { key: string }[]; next: string | null } = await d.call("listKeys", {
       prefix: "tree/",
       cursor,

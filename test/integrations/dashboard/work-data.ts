@@ -9,7 +9,7 @@ interface Receiver extends AsyncDisposable {
 /** Dead-letters `count` messages, then closes the consumer. */
 export async function rejectMessages(receiver: Receiver, count: number, reason: string): Promise<void> {
   await using consumer = receiver;
-  for (let rejected = 0; rejected < count; ) {
+  for (let rejected = 0; rejected < count;) {
     const messages = await consumer.receive();
     await Promise.all(messages.map((message) => message.reject(reason)));
     rejected += messages.length;

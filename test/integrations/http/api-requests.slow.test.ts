@@ -6,7 +6,7 @@ import { eventually } from "../../support/eventually.ts";
 import { idle, refused, serve, working } from "./api-fixture.ts";
 
 async function cart(_, task) {
-  for (let total = 0n; ; ) {
+  for (let total = 0n; ;) {
     const request = await task.receiveRequest("add");
     if (request.value === "return") return;
     if (request.value === "throw") throw new Error("no stock");

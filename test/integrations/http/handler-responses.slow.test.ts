@@ -100,7 +100,8 @@ test("a cancellation closes the request", async (t) => {
   const started = Promise.withResolvers();
   const { url } = await endpoint(t, (_, { response }) => started.resolve(response));
   const handle = await serve(t, url, { http: { timeoutMs: 3_600_000 } }).type.submit();
-  await Promise.all([once(await started.promise, "close"), handle.cancel()]);
+  const response = await started.promise;
+  await Promise.all([once(response, "close"), handle.cancel()]);
   await assert.rejects(handle.result(), { code: "TASK_CANCELLED" });
 });
 

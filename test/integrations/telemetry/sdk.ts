@@ -9,12 +9,8 @@ import {
   MeterProvider,
   PeriodicExportingMetricReader,
 } from "@opentelemetry/sdk-metrics";
-import {
-  InMemorySpanExporter,
-  NodeTracerProvider,
-  type ReadableSpan,
-  SimpleSpanProcessor,
-} from "@opentelemetry/sdk-trace-node";
+import { InMemorySpanExporter, type ReadableSpan, SimpleSpanProcessor } from "@opentelemetry/sdk-trace";
+import { registerTracing } from "./tracing.ts";
 
 export interface Sdk {
   readonly processor: SimpleSpanProcessor;
@@ -26,8 +22,8 @@ export interface Sdk {
 
 export function registerSdk(t: TestContext): Sdk {
   const exporter = new InMemorySpanExporter();
-  const processor = new SimpleSpanProcessor(exporter);
-  new NodeTracerProvider({ spanProcessors: [processor] }).register();
+  const processor = new SimpleSpanProcessor({ exporter });
+  registerTracing(processor);
   const reader = new PeriodicExportingMetricReader({
     exporter: new InMemoryMetricExporter(AggregationTemporality.DELTA),
     exportIntervalMillis: 3_600_000,

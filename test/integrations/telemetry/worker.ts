@@ -3,10 +3,11 @@
  * of the handler's span.
  */
 import { trace } from "@opentelemetry/api";
-import { NodeTracerProvider, type Span } from "@opentelemetry/sdk-trace-node";
+import type { Span } from "@opentelemetry/sdk-trace";
 import { start } from "../../../src/index.ts";
+import { registerTracing } from "./tracing.ts";
 
-new NodeTracerProvider().register();
+registerTracing();
 await using q = await start({ dataDir: String(process.argv[2]) });
 const type = q.tasks.define("remote", () => {
   const span = trace.getActiveSpan() as Span;

@@ -8,7 +8,7 @@ import { Box, classes, Money, Payment } from "../values/classes.ts";
 import { q, serve, until, writeModule } from "./fixture.ts";
 
 // Clients on one store share their classes.
-void new Quorate(q.store, { classes });
+new Quorate(q.store, { classes });
 
 const CLASSES = JSON.stringify(new URL("../values/classes.ts", import.meta.url));
 const moduleOf = (handler) =>

@@ -19,13 +19,12 @@ const MODULE = writeModule(`import { propagation, trace } from "${import.meta.re
 function preloadedSdk() {
   const file = newPath();
   const preload = writeModule(`import fs from "node:fs";
-    import sdk from "${import.meta.resolve("@opentelemetry/sdk-trace-node")}";
+    import { registerUnflushedTracing } from "${import.meta.resolve("../../integrations/telemetry/tracing.ts")}";
     const rowOf = (span) => [span.spanContext().traceId, span.parentSpanContext?.spanId, span.attributes.tenant];
     const exporter = {
       export: (spans, done) => fs.writeFile(${JSON.stringify(file)}, JSON.stringify(spans.map(rowOf)), () => done({ code: 0 })),
     };
-    const spanProcessors = [new sdk.BatchSpanProcessor(exporter, { scheduledDelayMillis: 3_600_000 })];
-    new sdk.NodeTracerProvider({ spanProcessors }).register();`);
+    registerUnflushedTracing(exporter);`);
   return { execArgv: ["--import", preload], spans: () => JSON.parse(readFileSync(file, "utf8")) };
 }
 

@@ -30,7 +30,9 @@ for (const [name, kind] of Object.entries(KINDS)) {
       const subject = kind(q, { attempts: 5 });
       const reported = [];
       await world.runUntil(subject.send(["a"]));
-      subject[method](() => void (reported.push(losses.length) < 3 && block(7_000)));
+      subject[method](() => {
+        if (reported.push(losses.length) < 3) block(7_000);
+      });
       await world.advance(20_000);
       assert.deepEqual(reported, [0, 1, 2]);
       assert.equal(emitted.calls.filter((call) => call.arguments[1].code === CODE).length, 2);
@@ -61,7 +63,11 @@ for (const [name, kind] of Object.entries(KINDS)) {
         const { q, process, sleep } = addClient(world);
         const { bad, type, queue, topic } = open(q);
         const finish = (value) => sleep(4_500).then(() => void done.add(value));
-        bad[method]((values) => sleep(1_200).then(() => void (values.includes("poison") && process.kill())));
+        bad[method]((values) =>
+          sleep(1_200).then(() => {
+            if (values.includes("poison")) process.kill();
+          }),
+        );
         type.work(finish);
         queue.process(({ value }) => finish(value));
         topic.group("g", { attempts: 2 }).process(({ value }) => finish(value));

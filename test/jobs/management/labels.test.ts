@@ -110,7 +110,9 @@ test("every way to submit stores the labels", async () => {
 test("an entry goes with its task: by retention, keepLatest, removal and replacement, but not by a duplicate", async () => {
   const { world, run, q, start, found, entries } = labelled();
   const type = start("t", (isGood) => assert.ok(isGood), { attempts: 1, keepMs: 10_000 });
-  const finished = async (handle) => void (await run((await run(handle)).result().catch(ignore)));
+  const finished = async (handle) => {
+    await run((await run(handle)).result().catch(ignore));
+  };
   await finished(type.submit(true, { id: "a", labels: ann }));
   await run(type.submit(true, { id: "a", labels: bob }));
   assert.deepEqual(entries(), ["customer/ann/a"]);
@@ -202,7 +204,7 @@ test("pages by label have each task once, in both orders and with other conditio
   ]) {
     for (const order of [undefined, "newest"]) {
       const listed = [];
-      for (let cursor; cursor !== null; ) {
+      for (let cursor; cursor !== null;) {
         const page = await run(type.page({ ...filter, labels: { tenant: "t", ...bob }, limit: 2, order, cursor }));
         listed.push(...page.tasks.map(({ id }) => id));
         ({ cursor } = page);
@@ -325,7 +327,9 @@ test("the copies that remain after an erasure are those that the manual lists, a
     ),
   ];
   const source = start("source", (count) => "secret".repeat(count));
-  const parent = start("parent", async (_, task) => void (await task.call("c", source, 1, { labels: ann })));
+  const parent = start("parent", async (_, task) => {
+    await task.call("c", source, 1, { labels: ann });
+  });
   const dependant = start("dependant", (_, task) => task.receive("m"));
   await run((await run(parent.submit(0))).result());
   const after = await run(source.submitAll([1, 500].map((input) => ({ input, labels: ann }))));

@@ -12,7 +12,7 @@ const MIDNIGHT = Date.UTC(2027, 0, 4);
 /** Returns the runs that a scheduler submits at `now`, as offsets from the first due time. */
 function submitted(when, missed, now) {
   const runs = [];
-  for (let stored = { ...when, task: "t", missed, next: MIDNIGHT }; stored.next <= now; ) {
+  for (let stored = { ...when, task: "t", missed, next: MIDNIGHT }; stored.next <= now;) {
     const { at, ...changes } = dueRun(stored, now);
     if (at !== null) runs.push(at - MIDNIGHT);
     stored = { ...stored, ...changes };

@@ -1,6 +1,6 @@
 /** Generates random combinations of task options, workers and operator actions, and runs them in virtual time. */
 import assert from "node:assert/strict";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { snooze } from "../../../src/client/context/snooze.ts";
 import { addClient, type TestClient } from "../program.ts";

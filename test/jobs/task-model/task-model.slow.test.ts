@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   type History,
   RETRY_MS,
@@ -24,7 +24,7 @@ const PROPAGATION_MS = 600;
 const START_MS = 50;
 
 test("every option holds in random combinations of key, priority, delay, rate, attempts, dependencies, debounce, transactions, purge, pause and drain", async () => {
-  const property = fc.asyncProperty(scenarios, async (scenario) => {
+  const property = fc.property(scenarios, async (scenario) => {
     const history = await runScenario(scenario);
     checkOutcomes(history);
     assert.deepEqual(history.forbiddenRuns, [], "no replaced or rolled-back input runs");

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { encrypted } from "../../../src/encryption/index.ts";
 import { refused, saga, start, storeBarrier } from "../../../src/index.ts";
 import { LIMIT, open } from "../../backends/postgres/clients.ts";
@@ -14,7 +14,7 @@ import { missing } from "../../support/programs.ts";
 import { Box, classes, Money } from "./classes.ts";
 import { typedValues } from "./generated.ts";
 
-const generated = fc.sample(typedValues, { seed: 1, numRuns: 12 }).filter((value) => value !== null);
+const generated = (await fc.sample(typedValues, { seed: 1, numRuns: 12 })).filter((value) => value !== null);
 /** The last is too large for a task's record and for a parent's inbox. */
 const VALUES = [
   ...generated,

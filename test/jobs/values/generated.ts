@@ -1,5 +1,5 @@
 /** Generates values with the types that are kept, and with parts that look like the library's markers. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Box, Money, Payment, Wrapper } from "./classes.ts";
 
 const KEYS = [

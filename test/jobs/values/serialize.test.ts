@@ -6,7 +6,7 @@ import { Socket } from "node:net";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import pg from "pg";
 import { z } from "zod";
 import { structured } from "../../../src/client/codec/index.ts";
@@ -25,12 +25,12 @@ const codecOf = (given?) => new TaskCodec("t", given, new Map(), registry);
 const encode = (value, given?) => codecOf(given).encodeWhole(value, "it");
 const copy = (value, given?) => codecOf(given).revive(valueOf({ value: encode(value, given) }), "it");
 
-test("every value comes back equal, and the survey never overestimates its size", () => {
+test("every value comes back equal, and the survey never overestimates its size", async () => {
   const property = fc.property(typedValues, (value) => {
     assert.deepEqual(copy(value), value);
     assert.ok(!("problem" in survey(value, { maxBytes: encode(value).trimEnd().length, classes: registry })));
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
 /** Describes a value with its classes. `deepEqual` compares neither private fields nor getters. */
@@ -45,12 +45,12 @@ function described(value) {
   return [value instanceof Box, value instanceof Wrapper, "declined" in value, Object.fromEntries(entries)];
 }
 
-test("instances, lost getters and inner errors come back in their places, also when they are stored again", () => {
+test("instances, lost getters and inner errors come back in their places, also when they are stored again", async () => {
   const property = fc.property(valuesWithGetters, (value) => {
     assert.deepEqual(described(copy(value)), described(value));
     assert.deepEqual(described(copy(copy(value))), described(value));
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
 test("a lost getter is hidden, can be assigned, and is noted only if the JSON lacks it", () => {
@@ -174,12 +174,12 @@ test("numbers and maps that are far too large are refused before they are serial
   assert.deepEqual([survey(endless, { maxBytes }).isTooLarge, iterated < maxBytes], [true, true]);
 });
 
-test("plain JSON is stored as JSON.stringify writes it, and comes back without types", () => {
+test("plain JSON is stored as JSON.stringify writes it, and comes back without types", async () => {
   const property = fc.property(jsonValues, (value) => {
     assert.equal(encode({ value }), byteStringOfText(JSON.stringify({ value })));
     assert.deepEqual(copy(value), value);
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
 });
 
 test("a JSON parser reads the plain forms", () => {

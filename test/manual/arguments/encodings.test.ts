@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { httpParticipant, json, participantHandler, storeParticipant } from "../../../src/core.ts";
 import { addClient } from "../../jobs/program.ts";
@@ -119,8 +119,8 @@ test("HTTP participants reject a request body that JSON cannot represent, and se
   await assert.rejects(async () => (await handle.call("/", "map")).id, { code: "RESULT_NOT_STORED" });
 });
 
-test("JSON values, toJSON, undefined properties and class instances are written as JSON.stringify writes them", () => {
-  fc.assert(
+test("JSON values, toJSON, undefined properties and class instances are written as JSON.stringify writes them", async () => {
+  await fc.assert(
     fc.property(fc.jsonValue(), (value) => JSON.stringify(roundTrip(value)) === JSON.stringify(value)),
     { seed: 1 },
   );

@@ -2,7 +2,7 @@
 import "../../support/seeded-properties.ts";
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { parseJson } from "../../../src/client/kv/codec.ts";
 import { decodeBody } from "../../../src/client/transactions/http/wire.ts";
 import { parseJsonExactly } from "../../../src/shared/arguments/exact-json.ts";
@@ -15,7 +15,7 @@ const ENTRANCES = [
 ];
 const RUNS = { numRuns: 2_000 };
 
-test("a 64-bit integer is refused exactly if it would be written back with other digits", () => {
+test("a 64-bit integer is refused exactly if it would be written back with other digits", async () => {
   // A double holds an ID whose low bits are zero, such as the first snowflake ID of a millisecond.
   const property = fc.property(fc.bigInt(-(2n ** 63n), 2n ** 64n), fc.bigInt(0n, 22n), (bits, zeros) => {
     for (const id of [(bits >> zeros) << zeros, bits >> zeros, Number(bits)]) {
@@ -26,11 +26,11 @@ test("a 64-bit integer is refused exactly if it would be written back with other
       }
     }
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
   assert.throws(() => parseExact("9007199254740993.0"), RangeError);
 });
 
-test("a float is accepted in every notation", () => {
+test("a float is accepted in every notation", async () => {
   const floats = fc.oneof(
     fc.double({ noNaN: true, noDefaultInfinity: true }),
     fc.double({ min: 1e15, max: 1e22, noNaN: true }),
@@ -40,7 +40,7 @@ test("a float is accepted in every notation", () => {
     const text = `[${value}, ${value.toExponential()}, ${java}, ${value.toFixed(1)}, ${value.toFixed(6)}]`;
     assert.deepEqual(parseExact(text), JSON.parse(text));
   });
-  fc.assert(property, RUNS);
+  await fc.assert(property, RUNS);
   const others =
     "[1.9400994884341944E25, 1000000000000000000000, 1152921504606847000.0, -0, 0.12345678901234567890123]";
   assert.deepEqual(parseExact(others), JSON.parse(others));

@@ -52,7 +52,9 @@ test("unknown, misplaced and invalid options are refused with what was meant", a
 test("a context supplies only its signal, and its spread is refused", async (t) => {
   const { q, run, refused, warnings } = setUp(t);
   const target = q.tasks.type("target");
-  const twice = async (context) => void (await Promise.all([target.submit(1, context), target.submit(2, context)]));
+  const twice = async (context) => {
+    await Promise.all([target.submit(1, context), target.submit(2, context)]);
+  };
   const lock = await run(q.lock("a").acquire());
   for (const context of [lock, await run(q.session()), new AbortController()]) await run(twice(context));
   const handler = async (_, task) => {
@@ -216,7 +218,9 @@ for (const [text, call] of Object.entries(STEP_MISTAKES)) {
       try {
         await call(task, isWrong, child);
       } catch {
-        await task.step("undo", () => void compensations++);
+        await task.step("undo", () => {
+          compensations++;
+        });
       }
       return await task.receive("go");
     });

@@ -300,8 +300,9 @@ for (const [call, text] of MISTAKES) {
 
 test("no warning is emitted for undefined, null or Infinity option values, or when a lock, handler context or listed schedule is passed as options", async (t) => {
   const warnings = captureWarnings(t);
-  const write = async (_input: unknown, context: api.CallOptions): Promise<void> =>
-    void (await q.kv.put("k", "v", context));
+  const write = async (_input: unknown, context: api.CallOptions): Promise<void> => {
+    await q.kv.put("k", "v", context);
+  };
   await world.runUntil(write(null, lock));
   await world.runUntil(caller.call(write));
   await world.runUntil(q.kv.get("k", { timeoutMs: Infinity }));

@@ -83,12 +83,14 @@ becomes<{ kind: "paid"; fee: Money } | { kind: "free" }, { kind: "paid"; fee: st
 declare class Account {
   readonly id: OrderId;
   balance: Money;
+  // oxlint-disable-next-line eslint/no-unused-private-class-members -- only its type is tested
   private pin: string;
   onChange?: () => void;
   close(): void;
 }
 declare class Secret {
   name: string;
+  // oxlint-disable-next-line eslint/no-unused-private-class-members -- only its type is tested
   private value: string;
 }
 becomes<Account, { readonly id: OrderId; balance: string }>(true);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { checkRegister, type Operation, type Step } from "./linearizability.ts";
 
 const read = (value: string | null, start: number, end: number): Operation => ({
@@ -87,7 +87,7 @@ describe("checkRegister", () => {
     assert.deepEqual(verdict, { linearizable: false, explained: 2, value: "b", stuck: [stale] });
   });
 
-  test("agrees with a brute-force search over all orders", () => {
+  test("agrees with a brute-force search over all orders", async () => {
     const operation = (index: number): fc.Arbitrary<Operation> =>
       fc
         .record({
@@ -107,7 +107,7 @@ describe("checkRegister", () => {
           return { step, start, end: unknown === 0 ? UNKNOWN_END : start + length };
         });
     const outcomes = { explained: 0, refused: 0 };
-    fc.assert(
+    await fc.assert(
       fc.property(
         fc
           .integer({ min: 1, max: 5 })

@@ -37,7 +37,9 @@ const PHASES = [
 async function consume(q, count = MESSAGES.length) {
   const values = [];
   const done = Promise.withResolvers();
-  const processor = q.queue("mail").process(({ value }) => void (values.push(value) === count && done.resolve()));
+  const processor = q.queue("mail").process(({ value }) => {
+    if (values.push(value) === count) done.resolve();
+  });
   await Promise.race([done.promise, processor.ended]);
   await processor.drain();
   return values;

@@ -15,11 +15,15 @@ const commands = {
     lock = await (await load("shared/node/directory-lock")).lockDirectory(directory, options);
   },
   unlock: () => lock.release(),
-  bind: async (path) => void (await (await load("shared/node/bind")).bind(createServer(), { path })),
+  bind: async (path) => {
+    await (await load("shared/node/bind")).bind(createServer(), { path });
+  },
   async start(dataDir, options) {
     q = await (await load("client/api/start")).start({ dataDir, logger, ...options });
   },
-  put: async (key, value) => void (await q.kv.put(key, value)),
+  put: async (key, value) => {
+    await q.kv.put(key, value);
+  },
   get: async (key) => (await q.kv.get(key))?.value ?? "absent",
   /** Writes until a write fails, and returns the last acknowledged number. */
   async count(key) {

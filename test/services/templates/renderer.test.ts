@@ -256,7 +256,9 @@ describe("rendered files", { timeout: 300_000 }, () => {
     store.faults.refuse(300);
     store.faults.cutWatches();
     assert.equal(text("a"), "1");
-    await eventually("the store is reachable", async () => void (await put("a", "2")));
+    await eventually("the store is reachable", async () => {
+      await put("a", "2");
+    });
     await eventually("the file is updated", () => assert.equal(text("a"), "2"));
   });
 });

@@ -5,15 +5,7 @@ import type { ProfileName } from "./fault-profiles.ts";
 
 /** The module of `src/` whose guarantee the mutant breaks. */
 export type Module =
-  | "consensus"
-  | "storage"
-  | "transport"
-  | "replica"
-  | "keyspace"
-  | "server"
-  | "coordination"
-  | "work"
-  | "transactions";
+  "consensus" | "storage" | "transport" | "replica" | "keyspace" | "server" | "coordination" | "work" | "transactions";
 
 /**
  * The simulation that runs a mutant.

@@ -21,8 +21,9 @@ function setUp(t, options = {}) {
   const service = (name) => {
     const kv = open().kv.namespace(`data/${name}/`);
     const local = kvParticipant(name, kv, options);
-    const work = async (keys, { path }) =>
-      void (await (path === "range" ? keys.range({ prefix: "" }) : keys.put("k", "v")));
+    const work = async (keys, { path }) => {
+      await (path === "range" ? keys.range({ prefix: "" }) : keys.put("k", "v"));
+    };
     const start = () => {
       const started = participantHandler(local, { secret, work });
       t.after(() => started.close());

@@ -285,7 +285,9 @@ for (const kind of [MARIADB, MYSQL]) {
       for (const key of ["甲", "乙", "a", "a "]) assert.equal((await barrier.once(`${key}/try`, () => 1)).did, "done");
       const partial = { code: "PARTIALLY_COMMITTED" };
       await assert.rejects(
-        barrier.once("b/try", async (tx) => void (await tx.query("rollback"))),
+        barrier.once("b/try", async (tx) => {
+          await tx.query("rollback");
+        }),
         partial,
       );
       await assert.rejects(

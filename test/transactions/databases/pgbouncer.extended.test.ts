@@ -298,7 +298,13 @@ describe("PgBouncer", { skip: missing(POSTGRES) || missing(PGBOUNCER), timeout: 
       },
     });
     await pool.query(barrier.createTable);
-    await Promise.all(Array.from({ length: 8 }, () => barrier.once("a/try", async (tx) => void (await tx.query(ADD)))));
+    await Promise.all(
+      Array.from({ length: 8 }, () =>
+        barrier.once("a/try", async (tx) => {
+          await tx.query(ADD);
+        }),
+      ),
+    );
     assert.equal(await counter(), 1);
   });
 });

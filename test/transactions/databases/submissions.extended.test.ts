@@ -19,7 +19,9 @@ test("submissions with PostgreSQL", { skip: missing(POSTGRES), timeout: 120_000 
   const db = cleanup.use(postgres("db", server.connectionString));
 
   const secret = "a secret for this test";
-  const work = async (sql, { body }) => void (await sql.query(INSERT, [body]));
+  const work = async (sql, { body }) => {
+    await sql.query(INSERT, [body]);
+  };
   const handler = participantHandler(cleanup.use(postgres("service", server.connectionString)), { secret, work });
   cleanup.defer(() => handler.close());
   const http = cleanup.use(createServer(nodeListener(handler)).listen(0, "127.0.0.1"));

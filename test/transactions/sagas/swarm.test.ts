@@ -115,7 +115,7 @@ async function runSeed(seed: number): Promise<Map<string, number>> {
     await type.start(n, { id: `s${n}` });
     if (withProbability(0.3)) await type.handle(`s${n}`).cancel();
   });
-  for (let elapsedMs = 0; elapsedMs < FAULT_PHASE_MS; ) {
+  for (let elapsedMs = 0; elapsedMs < FAULT_PHASE_MS;) {
     const ms = 200 + below(3_000);
     await world.advance(ms);
     elapsedMs += ms;

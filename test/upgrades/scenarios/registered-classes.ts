@@ -23,7 +23,7 @@ const FEE = new Cents(5n);
 
 /** Another client on the same store registers the classes for both. It has no session, so it needs no closing. */
 async function workflows({ api, load, q, name }, step) {
-  void new api.Quorate(q.store, { classes });
+  new api.Quorate(q.store, { classes });
   const handler = async (input, task) => {
     const { fee, payment } = await task.step("value", () => step({ fee: FEE, payment: new Payment() }));
     const error = await task

@@ -135,7 +135,9 @@ export const stepRecords: Readonly<Record<string, Scenario>> = {
     write: ({ q, name }) => suspend(withChildren(q, name, notAgain), ["t"]),
     async resume({ q, name }) {
       let cleanups = 0;
-      const type = withChildren(q, name, () => void cleanups++);
+      const type = withChildren(q, name, () => {
+        cleanups++;
+      });
       await using _worker = type.start();
       await type.handle("t").cancel({ allDescendants: true });
       await assert.rejects(type.handle("t").result(WAIT), { code: "TASK_CANCELLED" });

@@ -79,7 +79,9 @@ export const workflows: Readonly<Record<string, Scenario>> = {
         q,
         name,
         ({ attempt }) => `attempt ${attempt}`,
-        () => void cleanups++,
+        () => {
+          cleanups++;
+        },
       );
       await type.handle("cleanup").cancel();
       await type.handle("race").send("late");

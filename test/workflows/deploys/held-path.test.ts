@@ -20,7 +20,11 @@ async function deploy(body, deployAtMs, thenMs = 100_000) {
     (isFirst, limit = oneAtATime()) =>
     (_, task) => {
       const step = (name, ms = 1) =>
-        task.step(name, ({ signal }) => pause(ms).then(() => void (signal.aborted || ran.push(name))));
+        task.step(name, ({ signal }) =>
+          pause(ms).then(() => {
+            if (!signal.aborted) ran.push(name);
+          }),
+        );
       return body({ task, step, pause, limit, isFirst }).then(() => null);
     };
   const { task, worker } = await start(handlerOn(true));

@@ -110,7 +110,7 @@ class ProgramRun {
     await this.#sending;
     if (submitter === type) await this.#startWorker();
     void this.#watchProgress();
-    for (const planned = [...retries]; ; ) {
+    for (const planned = [...retries]; ;) {
       const error = await this.#outcome(this.#root);
       if (error?.code !== "TASK_FAILED") break;
       history.failures.push({ time: history.note(`FAILED: ${error.message}`), text: error.message });
@@ -223,7 +223,9 @@ class ProgramRun {
       onFirstCall: (at) => host.history === this.#history && this.#onFirstCall(at),
     };
     const worker = type.start({ concurrency: 8, ...(eagerStart && { eagerStart }) });
-    worker.on("failed", ({ id, reason }) => void (id === ROOT_ID || host.history.childFailures.push({ text: reason })));
+    worker.on("failed", ({ id, reason }) => {
+      if (id !== ROOT_ID) host.history.childFailures.push({ text: reason });
+    });
     this.#workers.push({
       kill: () => {
         host.history = new History(this.#program);
@@ -264,11 +266,17 @@ class ProgramRun {
 
   async #inject(fault: Fault): Promise<void> {
     const { kind } = fault;
-    if (kind === "wake") return void (await this.#root.wake());
+    if (kind === "wake") {
+      await this.#root.wake();
+      return;
+    }
     if (kind === "rewind") return await this.#repair(() => rewindTask(this.#root, this.#history, fault));
     if (kind === "cancel" && this.#isEnding) return;
     this.#history.faults.push({ kind, time: this.#history.note(kind.toUpperCase()) });
-    if (kind === "cancel") return void (await cancelTask(this.#root, this.#history));
+    if (kind === "cancel") {
+      await cancelTask(this.#root, this.#history);
+      return;
+    }
     await Promise.all([this.#workers.at(-1)?.[kind](), this.#startWorker()]);
   }
 
@@ -304,7 +312,7 @@ class ProgramRun {
     const history = this.#history;
     const progress = (): number => this.#calls + history.executions.length + history.retries.length;
     let fedAt = -1;
-    for (let quietMs = 0; quietMs < STUCK_MS && history.trace.length < MAX_EVENTS; ) {
+    for (let quietMs = 0; quietMs < STUCK_MS && history.trace.length < MAX_EVENTS;) {
       const [before, events] = [progress(), history.trace.length];
       await this.#sleep(this.#shared.client, QUIET_MS);
       if (this.#ended.signal.aborted) return;

@@ -23,7 +23,7 @@ const REQUIRED = new Set([
 export async function shrink(program: Program, fails: (candidate: Program) => Promise<boolean>): Promise<Program> {
   let candidates = [...simpler(program)] as Program[];
   // After a success it continues at the same index, because the candidates before it will probably pass again.
-  for (let index = 0, passed = 0; passed < candidates.length; ) {
+  for (let index = 0, passed = 0; passed < candidates.length;) {
     const candidate = candidates[(index %= candidates.length)] as Program;
     if (await fails(candidate)) [program, candidates, passed] = [candidate, [...simpler(candidate)] as Program[], 0];
     else [index, passed] = [index + 1, passed + 1];

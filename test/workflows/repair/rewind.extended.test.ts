@@ -105,7 +105,9 @@ test("a lost response at any write rewinds once, even without an id", async () =
         const { run, operator, finish } = await setUpOrder({ count, isRunning: true });
         const { store, handle } = operator();
         writes = 0;
-        onWrite(store, () => void (writes++ === at && store.faults.nextWrites(outcome)));
+        onWrite(store, () => {
+          if (writes++ === at) store.faults.nextWrites(outcome);
+        });
         assert.equal((await run(handle.rewind({ from: "quote", messages: "keep" }))).outcome, "rewound");
         assert.deepEqual(await finish(), ["yes", 2]);
       }

@@ -12,7 +12,9 @@ test("workers, consumers, relays, leaders and schedulers throw, and take no work
   await using cluster = await testCluster({ members: 1, clock: "manual" });
   const q = await cluster.connect();
   let calls = 0;
-  const handler = async (): Promise<void> => void calls++;
+  const handler = async (): Promise<void> => {
+    calls++;
+  };
   const [type, queue, group] = [q.tasks.define("t", handler), q.queue("q"), q.topic("t").group("g")];
   await cluster.play(
     Promise.all([type.submit(null), queue.send("a"), q.schedules.put("s", { task: "t", everyMs: 1_000 })]),

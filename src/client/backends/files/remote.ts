@@ -167,7 +167,7 @@ const ATTEMPTS_WITHOUT_PROGRESS = 2;
 export async function* download(source: Download, options: StorageRead): AsyncGenerator<Uint8Array> {
   using ctx = contextOf(options);
   let offset = options.start ?? 0;
-  for (let failures = 0; offset !== options.end; ) {
+  for (let failures = 0; offset !== options.end;) {
     const body = await source.open(offset, ctx);
     if (body === null) return;
     const chunks: AsyncIterator<Uint8Array> = body[Symbol.asyncIterator]();

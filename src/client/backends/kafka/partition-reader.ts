@@ -43,7 +43,7 @@ export class PartitionReader {
   add({ batches, aborted }: Fetched): void {
     const upcoming = aborted.toSorted((a, b) => Number(a.firstOffset - b.firstOffset));
     const aborting = new Set<bigint>();
-    for (let at = 0; at + AT.leaderEpoch <= batches.length; ) {
+    for (let at = 0; at + AT.leaderEpoch <= batches.length;) {
       const end = at + AT.leaderEpoch + batches.readInt32BE(at + AT.length);
       if (end > batches.length) return;
       const bytes = batches.subarray(at, end);

@@ -79,7 +79,7 @@ export class LeaseResource {
     const query = `${this.#collection}?${nameSelector(this.#name)}`;
     for (;;) {
       using changes = this.#watches.subscribe(this.#name);
-      for (let isWatching = true; isWatching; ) {
+      for (let isWatching = true; isWatching;) {
         const sentAt = nodeClock.now();
         const list = this.#api.request<LeaseList>("GET", query, undefined, { signal: ctx.signal });
         const { object, date } = await ctx.race(list);
@@ -134,7 +134,7 @@ export class LeaseResource {
     ctx: OperationContext,
   ): AsyncGenerator<LeaseState, boolean> {
     try {
-      for (let state = initial; ; ) {
+      for (let state = initial; ;) {
         using expiryCtx = new OperationContext(
           nodeClock,
           { timeoutMs: Math.max(0, state.expiresAt - nodeClock.now()) },

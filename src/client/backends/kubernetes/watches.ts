@@ -87,7 +87,7 @@ export class Watches {
   async #deliver({ key, ctx, subscriptions }: Feed, from: string): Promise<void> {
     const selector = key === WHOLE_NAMESPACE ? "" : `${nameSelector(key)}&`;
     const pause = (): Promise<void> => ctx.sleep(REWATCH_DELAY_MS, { background: true });
-    for (let version = from; ; ) {
+    for (let version = from; ;) {
       const startedAt = nodeClock.now();
       const query = `${this.#collection}?${selector}resourceVersion=${version}`;
       for await (const event of this.#api.watch<LeaseObject>(query, ctx.signal)) {

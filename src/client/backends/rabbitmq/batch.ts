@@ -28,7 +28,7 @@ export function single(route: Route, body: Buffer, properties: Options.Publish):
 /** Encodes the values into parts of bounded size. Indexes are positions in `values`. */
 export function encodeInParts<In>(values: readonly In[], encode: (value: In) => Buffer): Bodies[] {
   const parts: Bodies[] = [];
-  for (let next = 0; next < values.length; ) {
+  for (let next = 0; next < values.length;) {
     const bodies: Buffer[] = [];
     const bounds = [0];
     for (let bytes = 0; next < values.length && bodies.length < MAX_MESSAGES && bytes < MAX_BYTES; next++) {

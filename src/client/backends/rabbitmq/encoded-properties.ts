@@ -75,7 +75,7 @@ function split(encoded: Buffer): (Buffer | undefined)[] {
 }
 
 function* headerEntries(table: Buffer | undefined): Generator<{ name: string; key: Buffer; value: Buffer }> {
-  for (let offset = 4; table !== undefined && offset < table.length; ) {
+  for (let offset = 4; table !== undefined && offset < table.length;) {
     const tagAt = offset + 1 + table.readUInt8(offset);
     const size = VALUE_BYTES.get(table.toString("latin1", tagAt, tagAt + 1)) ?? 4 + table.readUInt32BE(tagAt + 1);
     const key = table.subarray(offset, tagAt);

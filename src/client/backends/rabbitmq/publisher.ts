@@ -66,7 +66,7 @@ export class Publisher {
   async #store(batch: Batch, ctx: OperationContext, isNew: boolean): Promise<number[]> {
     const { levels } = batch.route;
     const rejected: number[] = [];
-    for (let declarations = 0; ; ) {
+    for (let declarations = 0; ;) {
       const ticket = isNew ? this.#enterWindow(batch, ctx) : null;
       let outcome: Outcome | undefined;
       try {

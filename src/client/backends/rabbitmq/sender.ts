@@ -49,7 +49,7 @@ export class Sender {
   async send(batch: Batch, limit: LengthLimit | null, waitsForCapacity: boolean, ctx: OperationContext): Promise<void> {
     let monitor: Disposable | undefined;
     try {
-      for (let unsent = batch.indexes; unsent.length > 0; ) {
+      for (let unsent = batch.indexes; unsent.length > 0;) {
         try {
           let indexes = unsent;
           if (limit === null) this.#admitted += indexes.length;

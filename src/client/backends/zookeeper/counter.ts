@@ -111,7 +111,7 @@ export class ZooKeeperCounter implements CounterDriver {
     const { protocol } = connection;
     const create = (path: string, data: Buffer): Promise<unknown> =>
       connection.send(protocol.create(path, CreateMode.persistent, data), Status.nodeExists, Status.noNode);
-    for (let pinned = false; ; ) {
+    for (let pinned = false; ;) {
       const node = await readNode(connection, this.#path);
       if (node === null) {
         await createPath(connection, parentOf(this.#path), parentMode(this.#context.dialect));

@@ -84,7 +84,7 @@ export class Session {
 
   /** Retries background work by the failure policy, until the session ends. Does not keep the process alive. */
   async retry<T>(operation: (connection: Connection) => Promise<T>): Promise<T> {
-    for (let backoff: Backoff | undefined; ; ) {
+    for (let backoff: Backoff | undefined; ;) {
       try {
         return await operation(await this.connect());
       } catch (error) {

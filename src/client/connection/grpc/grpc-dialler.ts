@@ -196,7 +196,7 @@ function handshake(
       fail(`${reason.message}${hint}`, reason);
       channel.lose(reason);
     },
-    onBusyChange: (isBusy) => void (isBusy && holdsProcess ? socket.ref() : socket.unref()),
+    onBusyChange: (isBusy) => (isBusy && holdsProcess ? socket.ref() : socket.unref()),
   });
   const channel = new GrpcChannel({ endpoint: authority, client, maxRequestBytes, clock: nodeClock });
 }

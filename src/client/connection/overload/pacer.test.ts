@@ -10,7 +10,7 @@ function goodput(perSecond: number, latencyMs: (records: number) => number): num
   let queue: TimedPublish[] = [];
   let published = 0;
   let confirmed = 0;
-  for (let now = 0; now < 20_000; ) {
+  for (let now = 0; now < 20_000;) {
     for (; published <= (now * perSecond) / 1000; published++)
       queue.push({ queuedAt: (1000 * published) / perSecond, budgetMs: TIMEOUT_MS, state: "queued" });
     const isAwaited = ({ queuedAt }: TimedPublish): boolean => now - queuedAt < TIMEOUT_MS;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GrpcStatus } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { RequestOp, WatchEvent } from "../../../shared/wire/kv.ts";
@@ -144,7 +144,7 @@ function formatBatch({ revision, events }: WatchBatch): string {
 
 test("a watch delivers every change exactly once and in order, even if its streams fail at random points", async () => {
   await fc.assert(
-    fc.asyncProperty(fc.integer({ min: 0, max: 2 ** 31 }), (seed) => runScenario(seed)),
+    fc.property(fc.integer({ min: 0, max: 2 ** 31 }), (seed) => runScenario(seed)),
     { numRuns: Number(process.env["QUORATE_RUNS"] ?? 40), examples: [[1], [2], [3]] },
   );
 });

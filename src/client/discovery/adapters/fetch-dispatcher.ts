@@ -16,6 +16,7 @@ interface StartCallbacks {
 /** @param version of the handler API: 1 has `onConnect`, and 2 has `onRequestStart` */
 export function findGlobalDispatcher(version: 1 | 2 = 1): Dispatcher | undefined {
   // Node loads undici lazily, on the first access to one of its globals.
+  // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the getter loads undici
   void globalThis.Response;
   return Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) as Dispatcher | undefined;
 }

@@ -198,7 +198,7 @@ function serveConnection(socket: Socket, connections: Set<Socket>, respond: (byt
     }
     socket.resume();
   };
-  socket.on("data", (chunk) => {
+  socket.on("data", (chunk: Buffer) => {
     buffered = Buffer.concat([buffered, chunk]);
     serve();
   });

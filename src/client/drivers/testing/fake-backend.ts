@@ -180,7 +180,9 @@ export class FakeBackend implements Backend {
           await ctx.sleep(POLL_MS);
         }
       },
-      release: async () => void (await ifOwn(() => world.entries.delete(name))),
+      release: async () => {
+        await ifOwn(() => world.entries.delete(name));
+      },
       proclaim: (next) => ifOwn((entry) => world.entries.set(name, { ...entry, value: next })),
     };
   }

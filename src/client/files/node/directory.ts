@@ -133,7 +133,7 @@ class DirectoryStorage implements FileStorage {
       }
     };
     try {
-      for (let position = start; position < end; ) {
+      for (let position = start; position < end;) {
         signal?.throwIfAborted();
         const chunk = await this.#run(() => readAt(position));
         if (chunk.length === 0) return;
@@ -266,7 +266,7 @@ class DirectoryStorage implements FileStorage {
 }
 
 async function writeAll(file: FileHandle, chunk: Uint8Array): Promise<void> {
-  for (let offset = 0; offset < chunk.length; ) offset += (await file.write(chunk, offset)).bytesWritten;
+  for (let offset = 0; offset < chunk.length;) offset += (await file.write(chunk, offset)).bytesWritten;
 }
 
 /**

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { PlacementNode } from "../placement.ts";
 import { type BalancerOptions, balancer, type PolicyName } from "./balancer.ts";
 import type { Balancer, PickResult } from "./policy.ts";
@@ -96,8 +96,8 @@ describe("smooth weighted round robin", () => {
     assert.deepEqual(pickSequence(calls, 14).join(""), "aabacaaaabacaa");
   });
 
-  test("picks each instance as many times per round as its weight", () => {
-    fc.assert(
+  test("picks each instance as many times per round as its weight", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.integer({ min: 1, max: 9 }), { minLength: 1, maxLength: 6 }), (weights) => {
         const calls = createBalancer(
           weights.map((weight, n) => ({ id: `${n}`, weight })),
@@ -117,8 +117,8 @@ describe("smooth weighted round robin", () => {
 });
 
 describe("least loaded", () => {
-  test("with equal weights, always picks an instance with the fewest calls in flight", () => {
-    fc.assert(
+  test("with equal weights, always picks an instance with the fewest calls in flight", async () => {
+    await fc.assert(
       fc.property(fc.array(fc.nat({ max: 9 }), { maxLength: 60 }), (steps) => {
         const calls = createBalancer(makeNodes("a", "b", "c"), { policy: "leastLoaded" });
         const pending: PickResult<PlacementNode>[] = [];
@@ -174,7 +174,7 @@ describe("peak EWMA", () => {
   test("does not favour an instance that fails quickly", () => {
     const calls = createBalancer(makeNodes("a", "b", "c"), { policy: "peakEwma", seed: 3 });
     const picked: string[] = [];
-    for (let now = 0; picked.length < 300; ) {
+    for (let now = 0; picked.length < 300;) {
       const call = assertPicked(calls.pick({ now }));
       const { id } = call.instance;
       picked.push(id);
@@ -299,8 +299,8 @@ describe("outliers", () => {
     assert.deepEqual(countById(pickSequence(calls, 10)), { a: 5, b: 5 });
   });
 
-  test("ejects at most the allowed fraction of instances, and never leaves none to pick", () => {
-    fc.assert(
+  test("ejects at most the allowed fraction of instances, and never leaves none to pick", async () => {
+    await fc.assert(
       fc.property(fc.integer({ min: 1, max: 9 }), fc.constantFrom(0, 0.3, 0.5, 1), (count, mostPart) => {
         const ids = Array.from({ length: count }, (_, n) => `n${n}`);
         const outliers = { failures: 1, mostPart };

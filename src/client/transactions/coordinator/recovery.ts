@@ -131,7 +131,7 @@ export class Recovery {
   async #retry<T>(attempt: () => Promise<T | undefined>): Promise<T> {
     const { store } = this.#context;
     const backoff = new Backoff(store.random, POLL_MS);
-    for (let noSpaceErrors = 0; ; ) {
+    for (let noSpaceErrors = 0; ;) {
       try {
         const found = await attempt();
         if (found !== undefined) return found;

@@ -43,7 +43,10 @@ export class RestoredRecovery {
       const { decision } = record.durable;
       const replace = (next: SlotRecord): Promise<boolean> =>
         this.#put(kv.key, kv.modRevision, encodeRecord({ ...next, owner: null }), next.durable.decision === null);
-      if (decision === null) return void (kv.lease === 0n && (await replace(record)));
+      if (decision === null) {
+        if (kv.lease === 0n) await replace(record);
+        return;
+      }
       const name = transactionName({ realm, slot, epoch: decision.epoch });
       const waiting = new Set(decision.participants);
       const commit = async (participant: Participant<object> | undefined): Promise<void> => {
@@ -72,7 +75,10 @@ export class RestoredRecovery {
         (other) => other.name === name && other.participant === participant.name,
       );
       const key = restoredBranchKey(name, participant.name);
-      if (outcome === null) return void (participant.name !== KV && !isListed && (await this.#put(key, 0, "", true)));
+      if (outcome === null) {
+        if (participant.name !== KV && !isListed) await this.#put(key, 0, "", true);
+        return;
+      }
       await (outcome === "committed" ? participant.commit(name, CALL) : participant.abort(name, CALL));
       this.#totals[outcome] += 1;
       this.#context.ended(name, outcome);

@@ -36,7 +36,7 @@ export function statementsOf(sql: string, { dialect, backslashEscapes }: Syntax)
   const statements = [tokens];
   /** True after an E'…' literal, which PostgreSQL continues if another literal follows on the next line. */
   let inEscapeString = false;
-  for (let at = 0; at < sql.length; ) {
+  for (let at = 0; at < sql.length;) {
     const blank = matchAt(BLANK[dialect], sql, at);
     if (blank !== null || sql.startsWith("/*", at)) {
       at = blank === null ? endOfComment(sql, at, isPostgres) : at + blank.length;
@@ -87,7 +87,7 @@ function matchAt(pattern: RegExp, sql: string, at: number): string | null {
 
 function endOfComment(sql: string, start: number, nests: boolean): number {
   let at = start + 2;
-  for (let depth = 1; depth > 0 && at < sql.length; ) {
+  for (let depth = 1; depth > 0 && at < sql.length;) {
     const change = Number(nests && sql.startsWith("/*", at)) - Number(sql.startsWith("*/", at));
     depth += change;
     at += change === 0 ? 1 : 2;

@@ -57,7 +57,7 @@ export class HttpRecords implements TransactionRecords {
 
   async list(call: CallOptions): Promise<ReadonlyMap<TransactionName, string>> {
     const all = new Map<TransactionName, string>();
-    for (let after = ""; ; ) {
+    for (let after = ""; ;) {
       const { records, more } = await this.#send("list", { after }, call).catch((error: unknown) => {
         // Recovery also lists the records of services that support only two-phase commit. Treat their `NOT_FOUND` as an
         // empty list.

@@ -56,7 +56,7 @@ export async function readChunks(
 ): Promise<ByteString | null> {
   const prefix = `${keySet.chunks}${name}/`;
   let json = "";
-  for (let from = prefix; json.length < bytes; ) {
+  for (let from = prefix; json.length < bytes;) {
     const kvs = await read(rangeRequest(from, { rangeEnd: prefixEnd(prefix), limit: CHUNKS_PER_READ }));
     const last = kvs.at(-1);
     if (last === undefined) return null;
@@ -81,7 +81,7 @@ export async function expireChunks(writer: SessionWriter, keySet: SagaKeySet): P
   if (record.lease === 0n) return;
   const compare = [comparison(key, { modRevision: record.modRevision })];
   const page = { rangeEnd: prefixEnd(chunks), limit: CHUNKS_PER_ATTACH, keysOnly: true };
-  for (let from = chunks; ; ) {
+  for (let from = chunks; ;) {
     const kvs = await batcher.read(rangeRequest(from, page));
     const attach = kvs.map(
       (kv): RequestOp => ({ type: "put", request: { ...putRequest(kv.key, "", record.lease), ignoreValue: true } }),

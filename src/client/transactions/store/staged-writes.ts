@@ -44,7 +44,7 @@ export async function transactWith(
     if (keepMs !== undefined) sources.set(keepMs, sharedLeases(store, OUTBOXES, keepMs, LEASE_MARGIN_MS));
   }
   const groups = [...new Set(writes.flatMap(({ append }) => append?.prefix ?? []))];
-  for (let hasNewLeases = false; ; ) {
+  for (let hasNewLeases = false; ;) {
     const granted = [...sources].map(
       async ([keepMs, source]) => [keepMs, await source.lease(ctx, writes.length)] as const,
     );

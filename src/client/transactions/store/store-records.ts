@@ -51,7 +51,7 @@ export class StoreRecords implements TransactionRecords {
     using ctx = new OperationContext(this.#store.clock, call);
     const records = new Map<TransactionName, string>();
     const page = { rangeEnd: prefixEnd(RECORDS), limit: PAGE_SIZE };
-    for (let from = RECORDS; ; ) {
+    for (let from = RECORDS; ;) {
       const { kvs, more } = await this.#store.range(rangeRequest(from, page), ctx.callOptions());
       for (const { key, value } of kvs) {
         records.set(key.slice(RECORDS.length), value);

@@ -130,7 +130,7 @@ export function sqlBarrier<Tx>(options: SqlBarrierOptions<Tx>): SqlBarrier<Tx> {
       const before = Math.floor(now() - olderThanMs);
       await raiseHorizon(before);
       let deleted = 0;
-      for (let from: string | undefined = ""; from !== undefined; ) {
+      for (let from: string | undefined = ""; from !== undefined;) {
         const bounds: (string | number)[] = [from, before, before];
         const { rows } = await transaction((tx) => query(tx, statements.expired, bounds));
         const found = rows.map((row) => decodeRow(row, "branch", "operation"));

@@ -105,7 +105,7 @@ export class Sweeper {
     const recoverBranch = async (name: TransactionName, foundAt: string): Promise<void> => {
       inDoubt.add(name);
       if (this.#context.isInFlight?.(name) === true || !isDue(name)) return;
-      for (let earlier: Termination | undefined; earlier !== latest.get(name); ) {
+      for (let earlier: Termination | undefined; earlier !== latest.get(name);) {
         earlier = latest.get(name);
         await earlier?.decided;
         if (earlier?.covers(foundAt) === true) return;

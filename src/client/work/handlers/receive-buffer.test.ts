@@ -143,7 +143,11 @@ test("with keepAlive, one timer keeps the process alive while any receiver waits
   const after: Clock["after"] = (_ms, _run, keepsAlive) => {
     assert.equal(keepsAlive, true);
     timers += 1;
-    return { cancel: () => void timers-- };
+    return {
+      cancel: () => {
+        timers--;
+      },
+    };
   };
   const buffer = new ReceiveBuffer<Message>({ after } as Clock, { start: () => undefined, keepAlive: true });
   const waiting = [buffer.receive(), buffer.receive()];

@@ -249,7 +249,7 @@ function decodeOutage(stored: unknown): Pick<Registration, "unavailable"> {
 async function countClaims(store: Store, layout: Layout, ctx: OperationContext): Promise<Map<ByteString, number>> {
   const counts = new Map<ByteString, number>();
   const rangeEnd = prefixEnd(layout.allClaims);
-  for (let from = layout.allClaims; ; ) {
+  for (let from = layout.allClaims; ;) {
     const request = rangeRequest(from, { rangeEnd, limit: CLAIMS_PER_READ });
     const { kvs, more } = await ctx.race(store.range(request, ctx.callOptions()));
     for (const { value } of kvs) counts.set(value, (counts.get(value) ?? 0) + 1);

@@ -28,7 +28,7 @@ export async function* delayedPages(
   const read = async (request: RangeRequest): Promise<readonly KeyValue[]> =>
     (await store.range(request, asTransfer(options))).kvs;
   const page = { rangeEnd: prefixEnd(layout.allDelayed), limit: Math.min(pageSize, MAX_PAGE) };
-  for (let after = ""; ; ) {
+  for (let after = ""; ;) {
     const earliest = layout.delayed(store.clock.wallClock() + DUE_SOON_MS, "");
     const kvs = await read(rangeRequest(after > earliest ? after : earliest, page));
     const last = kvs.at(-1);

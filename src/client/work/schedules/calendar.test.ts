@@ -6,7 +6,7 @@ import { nextTime } from "./calendar.ts";
 function timesOn(day: string, timeZone: string, cron: string): string {
   const local = new Intl.DateTimeFormat("sv", { timeZone, dateStyle: "short", timeStyle: "short" });
   const times: string[] = [];
-  for (let at = Date.parse(day) - 86_400_000; at < Date.parse(day) + 2 * 86_400_000; ) {
+  for (let at = Date.parse(day) - 86_400_000; at < Date.parse(day) + 2 * 86_400_000;) {
     const next = nextTime({ cron, timeZone }, at) ?? 0;
     assert.ok(next > at);
     assert.equal(nextTime({ cron, timeZone }, Math.floor((at + next) / 2)), next);

@@ -11,8 +11,7 @@ import { invalidArgument } from "../../../shared/arguments/check.ts";
 
 /** The timing of a schedule: a cron pattern with a time zone (default UTC), or an interval in ms. */
 export type When =
-  | { readonly cron: string; readonly timeZone?: string }
-  | { readonly everyMs: number; readonly cron?: undefined };
+  { readonly cron: string; readonly timeZone?: string } | { readonly everyMs: number; readonly cron?: undefined };
 
 /**
  * Returns the first run after `afterMs`, in Unix milliseconds, or null if there is none.

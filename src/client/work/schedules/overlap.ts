@@ -51,7 +51,7 @@ async function search(
 ): Promise<UnfinishedRun | null> {
   const keys = new TaskKeys(namePrefix("task", from.task));
   const { key: prefix, rangeEnd } = prefixRange(keys.record(`${name}@`));
-  for (let key = `${prefix}${from.at}`; ; ) {
+  for (let key = `${prefix}${from.at}`; ;) {
     const { kvs, more } = await store.range(rangeRequest(key, { rangeEnd, limit: PAGE_SIZE }), call);
     for (const kv of kvs) {
       const [suffix, at, trigger = ""] = RUN.exec(textOfPart(kv.key.slice(prefix.length))) ?? [];

@@ -241,7 +241,7 @@ export class Schedules {
     identifier(name, "schedules.trigger", "name");
     call = checkOptions("schedules.trigger", call, is.CALL);
     const { store } = this.#sessions;
-    for (let triedAt = 0; ; ) {
+    for (let triedAt = 0; ;) {
       const kv = (await store.range(rangeRequest(keyOf(name)), call)).kvs[0];
       if (kv === undefined) return null;
       const stored = decodeSchedule(kv);

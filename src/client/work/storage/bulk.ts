@@ -48,7 +48,7 @@ export async function changeKeys(
   const rangeEnd = prefixEnd(prefix);
   let changed = 0;
   let startRevision = asOf;
-  for (let from = prefix, isLast = false; !isLast && changed < limit; ) {
+  for (let from = prefix, isLast = false; !isLast && changed < limit;) {
     const request = rangeRequest(from, { rangeEnd, limit: KEYS_PER_PAGE, keysOnly: true });
     const { kvs, more, header } = await ctx.race(store.range(request, ctx.callOptions()));
     const revision = (startRevision ??= header.revision);
@@ -83,7 +83,7 @@ export async function* commitEach<Write extends ConditionalWrite>(
   writes: readonly Write[],
   ctx: OperationContext,
 ): AsyncGenerator<readonly [Write, boolean], void, undefined> {
-  for (let from = 0, size = WRITES_PER_TXN; from < writes.length; ) {
+  for (let from = 0, size = WRITES_PER_TXN; from < writes.length;) {
     const batch = fittingWrites(writes.slice(from, from + size));
     const success = [...batch.map(({ request }): RequestOp => ({ type: "txn", request })), ...wakeOps(batch)];
     const txn = (batch.length > 1 ? store.databaseServer?.txnIfLight : undefined) ?? store.txn.bind(store);

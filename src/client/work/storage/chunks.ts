@@ -109,7 +109,7 @@ export async function putChunks(
 export async function readChunks(read: ReadRange, prefix: ByteString, count: number): Promise<ByteString> {
   const rangeEnd = prefixEnd(prefix);
   const chunks: ByteString[] = [];
-  for (let from = prefix; chunks.length < count; ) {
+  for (let from = prefix; chunks.length < count;) {
     const kvs = await read(rangeRequest(from, { rangeEnd, limit: CHUNKS_PER_READ }));
     const last = kvs.at(-1);
     if (last === undefined) throw malformed(`a message at ${prefix}, with ${chunks.length} of ${count} chunks,`);

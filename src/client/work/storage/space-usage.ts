@@ -63,7 +63,7 @@ async function measure(store: Store, prefix: ByteString, survey: Survey, ctx: Op
   const usage: Usage = { prefix, bytes: 0, leasedBytes: 0 };
   survey.usages.push(usage);
   const sectionOf = ({ key }: KeyValue): string | undefined => SECTION.exec(key.slice(prefix.length))?.[0];
-  for (let from = prefix; survey.readBytes < MAX_READ_BYTES; ) {
+  for (let from = prefix; survey.readBytes < MAX_READ_BYTES;) {
     const page = rangeRequest(from, { rangeEnd: prefixEnd(prefix), limit: SAMPLE_KEYS });
     const { kvs, more } = await store.range(page, ctx.callOptions());
     const last = kvs.at(-1);

@@ -40,7 +40,7 @@ export async function offsetsWithLetters(
 /** Deletes the kept chunks whose dead letters are gone. */
 export async function deleteUnusedChunks(store: Store, layout: TopicLayout, ctx: OperationContext): Promise<void> {
   const rangeEnd = prefixEnd(layout.allKept);
-  for (let from = layout.allKept; ; ) {
+  for (let from = layout.allKept; ;) {
     const { page } = await readNamed(store, { page: getOp(from, { rangeEnd, limit: MAX_LARGE_PER_TXN }) }, ctx);
     const all = page.kvs.map((kv) => ({ ...kv, ...layout.parseKept(kv.key) }));
     const partition = all[0]?.partition;

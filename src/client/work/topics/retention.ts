@@ -90,7 +90,7 @@ export class Trimmer {
       if (cutoffs.length === 0) continue;
       // Use the cutoff that deletes more.
       const cutoff = cutoffs.reduce((a, b) => (a > b ? a : b));
-      for (let conflicts = 0; conflicts < MAX_CONFLICTS; ) {
+      for (let conflicts = 0; conflicts < MAX_CONFLICTS;) {
         const count = await this.#trimPage(partition, cutoff, ctx);
         if (count === 0) break;
         if (count === null) conflicts += 1;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Entry, EntryKind } from "../engine.ts";
 import { EntryLog } from "./entry-log.ts";
 
@@ -8,9 +8,9 @@ function entry(index: number, size: number): Entry {
   return { epoch: 1 + (index >> 4), index, kind: EntryKind.command, data: new Uint8Array(size).fill(index) };
 }
 
-test("a packed log returns the same entries as an unpacked log, even when arena blocks are reused", () => {
+test("a packed log returns the same entries as an unpacked log, even when arena blocks are reused", async () => {
   const steps = fc.array(fc.tuple(fc.nat(20), fc.nat(30), fc.nat(30)), { minLength: 200, maxLength: 250 });
-  fc.assert(
+  await fc.assert(
     fc.property(steps, (operations) => {
       const base = { epoch: 0, index: 0 };
       const results = [true, false].map((shouldPack) => {

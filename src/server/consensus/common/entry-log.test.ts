@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { command } from "../testing/raft-harness.ts";
 import { EntryLog, entryOverheadBytes } from "./entry-log.ts";
 
@@ -61,12 +61,12 @@ describe("EntryLog", () => {
     assert.equal(log.isUpToDate({ epoch: 1, index: 9 }), false);
   });
 
-  it("finds the last index whose epoch is at most a given epoch", () => {
+  it("finds the last index whose epoch is at most a given epoch", async () => {
     const epochs = fc.array(fc.nat(2), { minLength: 1, maxLength: 30 }).map((steps) => {
       let epoch = 1;
       return steps.map((step) => (epoch += step));
     });
-    fc.assert(
+    await fc.assert(
       fc.property(epochs, fc.nat(35), fc.nat(60), (list, index, epoch) => {
         const log = logOf(...list);
         const actual = log.findConflictByEpoch(index, epoch);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { allVoters, createMembership, emptyMembership, hasQuorum, type Membership } from "../membership.ts";
 import { changeMembership, leaveJoint } from "../membership-change.ts";
 import { quorumsIntersect } from "./configuration-safety.ts";
@@ -23,20 +23,22 @@ const membership = fc.oneof(
 );
 
 describe("quorumsIntersect", () => {
-  it("is never true for memberships with disjoint quorums", () => {
-    fc.assert(
+  it("is never true for memberships with disjoint quorums", async () => {
+    await fc.assert(
       fc.property(membership, membership, (a, b) => {
         if (quorumsIntersect(a, b)) assert.ok(!hasDisjointQuorums(a, b));
       }),
     );
   });
 
-  it("gives the same result as a brute-force search for disjoint quorums if neither membership is joint", () => {
-    fc.assert(fc.property(simple, simple, (a, b) => assert.equal(quorumsIntersect(a, b), !hasDisjointQuorums(a, b))));
+  it("gives the same result as a brute-force search for disjoint quorums if neither membership is joint", async () => {
+    await fc.assert(
+      fc.property(simple, simple, (a, b) => assert.equal(quorumsIntersect(a, b), !hasDisjointQuorums(a, b))),
+    );
   });
 
-  it("is true for every step of a membership change", () => {
-    fc.assert(
+  it("is true for every step of a membership change", async () => {
+    await fc.assert(
       fc.property(voters, voters, (before, after) => {
         const current = createMembership(before);
         const set = after.map((id) => ({ id, role: "voter" }) as const);

@@ -1,14 +1,14 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { createMembership, hasQuorum } from "../membership.ts";
 import { isQuorum } from "./quorum.ts";
 
 const ids = fc.uniqueArray(fc.bigInt(1n, 7n), { maxLength: 6 });
 
 describe("isQuorum", () => {
-  it("agrees with the engines' hasQuorum", () => {
-    fc.assert(
+  it("agrees with the engines' hasQuorum", async () => {
+    await fc.assert(
       fc.property(
         fc.uniqueArray(fc.bigInt(1n, 7n), { minLength: 1, maxLength: 6 }),
         ids,

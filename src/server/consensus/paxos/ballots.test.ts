@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Ballots } from "./ballots.ts";
 
 describe("ballots", () => {
@@ -35,10 +35,10 @@ describe("ballots", () => {
     assert.equal(ballots.extend(10, 5), false);
   });
 
-  it("match a model that stores one round per slot", () => {
+  it("match a model that stores one round per slot", async () => {
     const rounds = fc.array(fc.nat({ max: 3 }), { maxLength: 12 });
     const replacement = fc.record({ startSlot: fc.integer({ min: 1, max: 12 }), rounds });
-    fc.assert(
+    await fc.assert(
       fc.property(rounds, fc.array(replacement, { maxLength: 5 }), (initial, replacements) => {
         const ballots = new Ballots();
         let model = [...initial];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
@@ -81,7 +81,7 @@ describe("Paxos messages", () => {
     assert.equal(pieces[1], entry.data);
   });
 
-  it("fail to decode with DecodeError if truncated, extended or random, and cause no other kind of error if a byte is corrupted", () => {
+  it("fail to decode with DecodeError if truncated, extended or random, and cause no other kind of error if a byte is corrupted", async () => {
     for (const message of messages) {
       const bytes = bytesOf(message);
       for (let size = 0; size < bytes.length; size++) {
@@ -93,7 +93,7 @@ describe("Paxos messages", () => {
       }
       assert.throws(() => decodeMessage(concatBytes([bytes, new Uint8Array(1)])), DecodeError);
     }
-    fc.assert(
+    await fc.assert(
       fc.property(fc.constantFrom(...messages), fc.nat(), fc.nat({ max: 255 }), (message, at, value) => {
         const bytes = bytesOf(message);
         bytes[at % bytes.length] = value;
@@ -105,7 +105,7 @@ describe("Paxos messages", () => {
       }),
       { numRuns: 2000 },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (bytes) => {
         assert.throws(() => decodeMessage(bytes), DecodeError);
       }),

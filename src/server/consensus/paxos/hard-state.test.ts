@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { decodeHardState, emptyHardState, encodeHardState, type HardState } from "./hard-state.ts";
 
 const numbers = fc.nat({ max: Number.MAX_SAFE_INTEGER });
 
 describe("the hard state", () => {
-  it("round-trips through encoding and decoding", () => {
+  it("round-trips through encoding and decoding", async () => {
     const runs = fc.array(fc.integer({ min: 1, max: 3 }), { maxLength: 6 }).map((steps) => {
       let startSlot = 0;
       return steps.map((step, at) => ({ startSlot: (startSlot += step), round: at % 5 }));
@@ -21,7 +21,9 @@ describe("the hard state", () => {
       phase2: fc.option(fc.nat({ max: 65535 })),
       runs,
     });
-    fc.assert(fc.property(state, (each) => assert.deepEqual(decodeHardState(encodeHardState(each)), { ...each })));
+    await fc.assert(
+      fc.property(state, (each) => assert.deepEqual(decodeHardState(encodeHardState(each)), { ...each })),
+    );
   });
 
   it("rejects truncated input, an unknown version or flag, and invalid runs", () => {

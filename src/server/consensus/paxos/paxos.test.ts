@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { QuorateError } from "../../../errors.ts";
 import type { Input } from "../engine.ts";
 import { createMembership } from "../membership.ts";
@@ -228,7 +228,7 @@ describe("a Paxos engine", () => {
     assert.equal(harness.engine.status.commit, 1);
   });
 
-  it("does not throw on arbitrary well-formed messages", () => {
+  it("does not throw on arbitrary well-formed messages", async () => {
     const slot = fc.integer({ min: 1, max: 7 });
     const number = fc.nat({ max: 6 });
     const entries = fc.array(number, { maxLength: 4 }).chain((epochs) =>
@@ -298,7 +298,7 @@ describe("a Paxos engine", () => {
       { weight: 1, arbitrary: fc.constant("tick" as const) },
       { weight: 1, arbitrary: fc.constant("campaign" as const) },
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(action, { maxLength: 40 }), (actions) => {
         const harness = new PaxosHarness({ slots: [[2, 2], null, [2, 3]], state: { round: 6 } });
         for (const each of actions) {

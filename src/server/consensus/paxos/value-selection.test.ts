@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership } from "../membership.ts";
 import { SeededRandom } from "../random.ts";
@@ -70,8 +70,8 @@ describe("a new leader's values", () => {
     }
   });
 
-  it("include every chosen value, with random quorums and random message loss", () => {
-    fc.assert(
+  it("include every chosen value, with random quorums and random message loss", async () => {
+    await fc.assert(
       fc.property(fc.nat(), fc.constantFrom(3, 4, 5), fc.integer({ min: 0, max: 3 }), (seed, size, phase2) => {
         new Synod(seed, size, phase2).run(60);
       }),

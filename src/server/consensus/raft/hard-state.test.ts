@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { decodeHardState, encodeHardState } from "./hard-state.ts";
 
@@ -13,7 +13,7 @@ function plainRecord<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbit
 }
 
 describe("hard state", () => {
-  it("round-trips through encoding and decoding", () => {
+  it("round-trips through encoding and decoding", async () => {
     const arbitraryState = plainRecord({
       epoch: fc.maxSafeNat(),
       vote: fc.bigInt({ min: 0n, max: (1n << 64n) - 1n }),
@@ -21,7 +21,9 @@ describe("hard state", () => {
       untrusted: fc.boolean(),
       leaseDurationMs: fc.nat(),
     });
-    fc.assert(fc.property(arbitraryState, (state) => assert.deepEqual(decodeHardState(encodeHardState(state)), state)));
+    await fc.assert(
+      fc.property(arbitraryState, (state) => assert.deepEqual(decodeHardState(encodeHardState(state)), state)),
+    );
   });
 
   it("rejects a wrong length, an unknown version and unknown flags", () => {

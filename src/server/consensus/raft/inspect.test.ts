@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { InspectedMessage } from "../inspect.ts";
 import { command } from "../testing/raft-harness.ts";
 import { emptyHardState, encodeHardState } from "./hard-state.ts";
@@ -69,8 +69,8 @@ describe("raftInspector", () => {
     assert.equal(raftInspector.message(bytes)?.lastEntry, 7);
   });
 
-  it("never throws on arbitrary bytes, and returns null for truncated input", () => {
-    fc.assert(
+  it("never throws on arbitrary bytes, and returns null for truncated input", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         raftInspector.state(bytes);
         const inspected = raftInspector.message(bytes);

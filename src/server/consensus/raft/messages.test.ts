@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
@@ -81,8 +81,8 @@ function plainRecord<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbit
 }
 
 describe("messages", () => {
-  it("round-trip through encoding and decoding", () => {
-    fc.assert(
+  it("round-trip through encoding and decoding", async () => {
+    await fc.assert(
       fc.property(envelope, message, (e, m) => {
         assert.deepEqual(decodeMessage(concatBytes(encodeMessage(e, m))), { envelope: e, message: m });
       }),
@@ -112,8 +112,8 @@ describe("messages", () => {
     assert.ok(decoded.type === "append" && decoded.entries[0]?.data.buffer === bytes.buffer);
   });
 
-  it("are rejected with DecodeError if truncated or followed by extra bytes", () => {
-    fc.assert(
+  it("are rejected with DecodeError if truncated or followed by extra bytes", async () => {
+    await fc.assert(
       fc.property(envelope, message, fc.nat(), (e, m, cut) => {
         const bytes = concatBytes(encodeMessage(e, m));
         assert.throws(() => decodeMessage(bytes.subarray(0, cut % bytes.length)), DecodeError);
@@ -122,8 +122,8 @@ describe("messages", () => {
     );
   });
 
-  it("are either decoded or rejected with DecodeError if any byte is changed", () => {
-    fc.assert(
+  it("are either decoded or rejected with DecodeError if any byte is changed", async () => {
+    await fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (e, m, at, value) => {
         const bytes = concatBytes(encodeMessage(e, m));
         bytes[at % bytes.length] = value;

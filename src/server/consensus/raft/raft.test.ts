@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InvariantViolation, QuorateError } from "../../../errors.ts";
 import type { EngineOptions, Input } from "../engine.ts";
 import { createMembership } from "../membership.ts";
@@ -259,8 +259,8 @@ describe("a Raft engine that receives messages", () => {
     { weight: 1, arbitrary: fc.record({ kind: fc.constantFrom("linkLost" as const, "linkUp" as const), from: peer }) },
   );
 
-  it("does not throw on arbitrary well-formed messages", () => {
-    fc.assert(
+  it("does not throw on arbitrary well-formed messages", async () => {
+    await fc.assert(
       fc.property(fc.array(event, { maxLength: 60 }), (events) => {
         const harness = new RaftHarness({ epochs: [1, 2] });
         for (const each of events) {

@@ -140,7 +140,7 @@ export class FakeCluster {
   /** Advances time by `ms`, rounded up to whole ticks, and ticks only this member. */
   wait(id: MemberId, ms: number): void {
     const tickMs = defaultEngine.heartbeatIntervalMs / 2;
-    for (const end = this.now + ms; this.now < end; ) {
+    for (const end = this.now + ms; this.now < end;) {
       this.now += tickMs;
       this.step(id, {});
     }

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { Cluster } from "../testing/cluster.ts";
 import { compareVotes } from "./election.ts";
 import { zabKind } from "./kind.ts";
@@ -36,8 +36,8 @@ describe("vote ordering", () => {
     }
   });
 
-  it("is antisymmetric and transitive, so that all members converge on the same vote", () => {
-    fc.assert(
+  it("is antisymmetric and transitive, so that all members converge on the same vote", async () => {
+    await fc.assert(
       fc.property(votes, votes, votes, (a, b, c) => {
         // Adding 0 turns -0 into 0, which strict equality would otherwise distinguish.
         assert.equal(Math.sign(compareVotes(a, b)), -Math.sign(compareVotes(b, a)) + 0);

@@ -1,17 +1,17 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { createMembership } from "../membership.ts";
 import { genesis } from "./genesis.ts";
 import { decodeHardState, emptyHardState, encodeHardState } from "./hard-state.ts";
 
 describe("hard state", () => {
-  it("round-trips through encoding and decoding", () => {
+  it("round-trips through encoding and decoding", async () => {
     const epochs = fc
       .tuple(fc.nat(2 ** 40), fc.nat(2 ** 40))
       .map(([a, b]) => [Math.min(a, b), Math.max(a, b)] as const);
-    fc.assert(
+    await fc.assert(
       fc.property(
         epochs,
         fc.bigInt(0n, 2n ** 64n - 1n),

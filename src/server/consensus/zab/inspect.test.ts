@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type { InspectedMessage } from "../inspect.ts";
 import { emptyHardState, encodeHardState } from "./hard-state.ts";
 import { zabInspector } from "./inspect.ts";
@@ -65,8 +65,8 @@ describe("inspecting Zab messages and state", () => {
     assert.deepEqual(zabInspector.state(encodeHardState(state)), { epoch, vote: 3n, leaseDurationMs: 8 });
   });
 
-  it("never throws on arbitrary bytes, and returns null for truncated input", () => {
-    fc.assert(
+  it("never throws on arbitrary bytes, and returns null for truncated input", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 70 }), (bytes) => {
         zabInspector.state(bytes);
         const inspected = zabInspector.message(bytes);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { DecodeError } from "../bytes.ts";
 import { type Entry, EntryKind } from "../engine.ts";
 import { createMembership, encodeMembershipEntry } from "../membership.ts";
@@ -88,8 +88,8 @@ function plainRecord<T>(model: { [K in keyof T]: fc.Arbitrary<T[K]> }): fc.Arbit
 }
 
 describe("messages", () => {
-  it("round-trip through encoding and decoding", () => {
-    fc.assert(
+  it("round-trip through encoding and decoding", async () => {
+    await fc.assert(
       fc.property(envelope, message, (header, body) => {
         assert.deepEqual(decodeMessage(concatBytes(encodeMessage(header, body))), { envelope: header, message: body });
       }),
@@ -108,8 +108,8 @@ describe("messages", () => {
     assert.equal(pieces[1], entry.data);
   });
 
-  it("decoding arbitrary bytes throws no error other than DecodeError", () => {
-    fc.assert(
+  it("decoding arbitrary bytes throws no error other than DecodeError", async () => {
+    await fc.assert(
       fc.property(fc.uint8Array({ maxLength: 120 }), (bytes) => {
         try {
           decodeMessage(bytes);
@@ -120,8 +120,8 @@ describe("messages", () => {
     );
   });
 
-  it("are rejected if truncated or extended, and cause no error other than DecodeError if corrupted", () => {
-    fc.assert(
+  it("are rejected if truncated or extended, and cause no error other than DecodeError if corrupted", async () => {
+    await fc.assert(
       fc.property(envelope, message, fc.nat(), fc.nat(255), (header, body, offset, value) => {
         const bytes = concatBytes(encodeMessage(header, body));
         assert.throws(() => decodeMessage(bytes.subarray(0, offset % bytes.length)), DecodeError);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { EntryLog } from "../common/entry-log.ts";
 import { concatBytes } from "../testing/cluster.ts";
 import { decodeHardState } from "./hard-state.ts";
@@ -111,8 +111,8 @@ class SyncFixture {
 }
 
 describe("the common point of two histories", () => {
-  it("is the last shared entry if the result is marked `confirmed`, and otherwise is at or after that entry", () => {
-    fc.assert(
+  it("is the last shared entry if the result is marked `confirmed`, and otherwise is at or after that entry", async () => {
+    await fc.assert(
       fc.property(logPairs, ({ common, leader, follower }) => {
         const start = { epoch: 0, index: 0 };
         const leaderLog = new EntryLog(start, logOf(leader));
@@ -145,8 +145,8 @@ describe("the common point of two histories", () => {
 });
 
 describe("synchronisation", () => {
-  it("makes any follower's log equal to the leader's without truncating shared entries", () => {
-    fc.assert(
+  it("makes any follower's log equal to the leader's without truncating shared entries", async () => {
+    await fc.assert(
       fc.property(logPairs, (pair) => {
         const fixture: SyncFixture = new SyncFixture(pair, () => {
           const prefix = fixture.follower.disk.slice(0, pair.common.length);
@@ -166,8 +166,8 @@ describe("synchronisation", () => {
     );
   });
 
-  it("persists the history before the current epoch, or in the same write", () => {
-    fc.assert(
+  it("persists the history before the current epoch, or in the same write", async () => {
+    await fc.assert(
       fc.property(logPairs, (pair) => {
         let adopted = false;
         const fixture: SyncFixture = new SyncFixture(pair, ({ write, sent }) => {

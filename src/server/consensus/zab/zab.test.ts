@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { InvariantViolation, QuorateError } from "../../../errors.ts";
 import type { EngineOptions, Input } from "../engine.ts";
 import { createMembership } from "../membership.ts";
@@ -114,7 +114,7 @@ describe("a Zab engine's assertions", () => {
     for (const call of invalidCalls) assert.throws(() => call(new ZabHarness()), InvariantViolation);
   });
 
-  it("hold for arbitrary election, replication and heartbeat messages in any order", () => {
+  it("hold for arbitrary election, replication and heartbeat messages in any order", async () => {
     const nat = fc.nat(6);
     const position = fc.record({ index: nat, epoch: nat });
     const history = fc.record({ epoch: nat, last: position });
@@ -181,7 +181,7 @@ describe("a Zab engine's assertions", () => {
       { weight: 8, arbitrary: received },
       fc.constantFrom<Input>({ type: "tick" }, { type: "linkLost", peer: 2n }, { type: "linkUp", peer: 3n }),
     );
-    fc.assert(
+    await fc.assert(
       fc.property(fc.array(step, { maxLength: 60 }), (steps) => {
         const harness = new ZabHarness({ epochs: [1, 2] });
         for (const each of steps) {

@@ -58,7 +58,7 @@ export class Candidates {
       .sort(([a], [b]) => a - b)
       .map(([, known]) => known.sort((a, b) => (a.rank === b.rank ? b.epoch - a.epoch : a.rank > b.rank ? -1 : 1)));
     const chosen: number[] = [];
-    for (let at = 0; at < slots.length; ) {
+    for (let at = 0; at < slots.length;) {
       const candidate = slots[at]?.[0];
       const previousAt = chosen.at(-1) ?? -1;
       const previous = slots[previousAt]?.[0];

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MessageChannel, receiveMessageOnPort } from "node:worker_threads";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type MessageBatch, MessageBatcher, unpack } from "./message-batch.ts";
 import type { FromApplication, FromMember } from "./protocol.ts";
 
@@ -26,7 +26,7 @@ test("messages added during one event are sent as one batch, in order, each with
   const parcels = new MessageBatcher<Message>(port1, { afterEvent: queueMicrotask });
   const forms = new Set<string>();
   await fc.assert(
-    fc.asyncProperty(batch, async (sent) => {
+    fc.property(batch, async (sent) => {
       for (const each of sent) parcels.add(...each);
       await Promise.resolve();
       const batch = receiveMessageOnPort(port2)?.message as MessageBatch;

@@ -74,7 +74,7 @@ export function unpack<Message extends AnyMessage>(
   take: (message: Message, bytes: Uint8Array) => void,
 ): void {
   const all = typeof batch === "string" ? Buffer.from(batch, "latin1") : Buffer.from(batch);
-  for (let at = 0; at < all.length; ) {
+  for (let at = 0; at < all.length;) {
     const kind = all.readInt8(at);
     const start = at + HEADER_BYTES + all.readUInt32LE(at + 9);
     const length = all.readUInt32LE(at + 13);

@@ -13,7 +13,7 @@ function polling(gaps: number[]) {
   return gaps.map((gap) => {
     let polled = 0;
     spinner.responded();
-    for (const end = time + gap; time < end; ) {
+    for (const end = time + gap; time < end;) {
       time++;
       polled += scheduled.length;
       scheduled.shift()?.();

@@ -35,7 +35,7 @@ export function salvageSegment(bytes: Buffer, header: SegmentHeader | null, dura
   let batch = header?.firstBatch ?? 0;
   let committedBatch = batch - 1;
   let end = segmentHeaderBytes;
-  for (let at = end; at + recordHeaderBytes <= bytes.length; ) {
+  for (let at = end; at + recordHeaderBytes <= bytes.length;) {
     const found = decodeRecord(bytes, at, bytes.length, seed);
     const ahead = found.type === "nothing" ? 0 : (found.record.batch - (batch % 0x10000) + 0x10000) % 0x10000;
     if (found.type === "nothing" || (found.type === "data damaged" && ahead >= NEAR_BATCHES)) {

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { rangeRequest } from "../../../shared/wire/range-request.ts";
 import { CLUSTER, type Command, encodeCommand, type Principal, signed } from "../command.ts";
 import { Keyspace, KeyspaceLoader } from "../keyspace.ts";
@@ -190,8 +190,8 @@ test("a snapshot preserves users, roles and permissions, and they are enforced a
   assert.equal(copy.apply("ann", put("b")), "PERMISSION_DENIED");
 });
 
-test("a put by an arbitrary user is denied only if auth is enabled and the user is neither root nor the cluster's own identity", () => {
-  fc.assert(
+test("a put by an arbitrary user is denied only if auth is enabled and the user is neither root nor the cluster's own identity", async () => {
+  await fc.assert(
     fc.property(fc.string({ unit: "grapheme", maxLength: 40 }), fc.boolean(), (name, isEnabled) => {
       const fixture = isEnabled ? AuthFixture.enabled() : new AuthFixture();
       assert.equal(

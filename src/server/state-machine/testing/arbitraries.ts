@@ -1,5 +1,5 @@
 /** Generators of random requests and commands for property tests. They use few keys, so that operations overlap. */
-import fc from "fast-check";
+import * as fc from "fast-check";
 import type {
   Compare,
   DeleteRangeRequest,

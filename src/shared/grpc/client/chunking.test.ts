@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { ErrorCode, FrameType, frame, Setting, settingsFrame, windowUpdateFrame } from "../http2/frames.ts";
 import { prefixed, Script } from "../testing/raw-client.ts";
 import { HEAD } from "./testing/raw-server.ts";
@@ -86,8 +86,8 @@ test("the outcomes are the same wherever the input is split", () => {
   assert.deepEqual(play(Array.from(BYTES, (byte) => Uint8Array.of(byte))), EXPECTED);
 });
 
-test("the outcomes are the same when the input arrives in random chunks", () => {
-  fc.assert(
+test("the outcomes are the same when the input arrives in random chunks", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.nat(BYTES.length), { maxLength: 30, size: "max" }), (cuts) => {
       const sorted = [0, ...cuts.sort((a, b) => a - b), BYTES.length];
       const chunks = sorted.slice(1).map((end, n) => BYTES.slice(sorted[n], end));
@@ -116,8 +116,8 @@ function assertSurvives(chunks: readonly Uint8Array[], endsBy: "the wire" | "tim
 
 const endCause = fc.constantFrom("the wire" as const, "time" as const);
 
-test("every call ends after the server sends random bytes", () => {
-  fc.assert(
+test("every call ends after the server sends random bytes", async () => {
+  await fc.assert(
     fc.property(
       fc.array(fc.uint8Array({ maxLength: 100, size: "max" }), { maxLength: 10, size: "max" }),
       endCause,
@@ -127,23 +127,23 @@ test("every call ends after the server sends random bytes", () => {
   );
 });
 
-test("every call ends after the server sends random frames", () => {
+test("every call ends after the server sends random frames", async () => {
   const anyFrame = fc
     .tuple(fc.nat(10), fc.nat(255), fc.constantFrom(0, 1, 3, 5, 2), fc.uint8Array({ maxLength: 40 }))
     .map(([type, flags, stream, payload]) => frame(type, flags, stream, payload));
-  fc.assert(fc.property(fc.array(anyFrame, { maxLength: 30, size: "max" }), endCause, assertSurvives), {
+  await fc.assert(fc.property(fc.array(anyFrame, { maxLength: 30, size: "max" }), endCause, assertSurvives), {
     numRuns: 500,
   });
 });
 
-test("every call ends after input with changed, dropped or duplicated bytes", () => {
+test("every call ends after input with changed, dropped or duplicated bytes", async () => {
   const at = fc.nat(BYTES.length - 1);
   const mutation = fc.oneof(
     fc.tuple(fc.constant("change" as const), at, fc.nat(255)),
     fc.tuple(fc.constant("drop" as const), at, fc.nat(20)),
     fc.tuple(fc.constant("double" as const), at, fc.nat(60)),
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(mutation, { minLength: 1, maxLength: 4 }), at, endCause, (mutations, cut, endsBy) => {
       let bytes = [...BYTES];
       for (const [kind, where, value] of mutations) {

@@ -1,7 +1,7 @@
 /** Connects the client to our own server in memory, with the bytes between them split into arbitrary chunks. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { GrpcStatus } from "../../../errors.ts";
 import { FlushScheduler } from "../http2/flush-scheduler.ts";
 import type { Limits } from "../http2/limits.ts";
@@ -70,11 +70,11 @@ const action: fc.Arbitrary<Action> = fc.oneof(
   fc.record({ type: fc.constant("turn" as const) }),
 );
 
-test("every call gets its expected response, or is cancelled and receives no events", () => {
-  fc.assert(
+test("every call gets its expected response, or is cancelled and receives no events", async () => {
+  await fc.assert(
     fc.property(
       fc.array(action, { maxLength: 25, size: "max" }),
-      fc.infiniteStream(fc.integer({ min: 300, max: 60_000 })),
+      fc.iterator(fc.integer({ min: 300, max: 60_000 }), { minLength: Infinity }),
       fc.integer({ min: 1, max: 8 }),
       (actions, chunkSizes, maxConcurrentStreams) => {
         const pair = new Pair({ maxConcurrentStreams }, () => chunkSizes.next().value ?? 1);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { HpackDecoder, HpackError } from "./decoder.ts";
 import { encodeBlock } from "./encoder.ts";
 import { CompressingEncoder, type Literal } from "./testing/compressing-encoder.ts";
@@ -150,8 +150,8 @@ const piece = fc.oneof(
   { weight: 1, arbitrary: fc.integer({ min: 0, max: 512 }) },
 );
 
-test("decodes random mixes of field representations while the dynamic table overflows, shrinks and grows", () => {
-  fc.assert(
+test("decodes random mixes of field representations while the dynamic table overflows, shrinks and grows", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.array(piece, { maxLength: 12, size: "max" }), { maxLength: 12, size: "max" }), (blocks) => {
       const encoder = new CompressingEncoder(512);
       const decoder = new HpackDecoder(512, MAX_LIST);
@@ -224,9 +224,9 @@ test("an invalid block throws HpackError with the reason", () => {
   }
 });
 
-test("random bytes either decode or throw HpackError", () => {
+test("random bytes either decode or throw HpackError", async () => {
   const decoder = new HpackDecoder(4096, 1000);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => {
       try {
         decoder.decode(bytes, 0, bytes.length);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { huffmanCodes, huffmanDecode } from "./huffman.ts";
 import { huffmanEncode } from "./testing/compressing-encoder.ts";
 
@@ -56,9 +56,9 @@ test("the code is complete, and samples of every code length match the table in 
   assert.deepEqual(codes[256], { bits: 0x3fffffff, length: 30 });
 });
 
-test("every single octet and any sequence of octets survives a round trip", () => {
+test("every single octet and any sequence of octets survives a round trip", async () => {
   for (let octet = 0; octet < 256; octet++) assert.deepEqual(decode(huffmanEncode([octet])), [octet]);
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: 0, max: 255 }), { maxLength: 3000 }), (octets) => {
       assert.deepEqual(decode(huffmanEncode(octets)), octets);
     }),

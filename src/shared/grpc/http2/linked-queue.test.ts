@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { type Linked, LinkedQueue } from "./linked-queue.ts";
 
 class Thing implements Linked<Thing> {
@@ -9,8 +9,8 @@ class Thing implements Linked<Thing> {
   next: Thing | null = null;
 }
 
-test("shifts elements in FIFO order and removes them from any position", () => {
-  fc.assert(
+test("shifts elements in FIFO order and removes them from any position", async () => {
+  await fc.assert(
     fc.property(fc.array(fc.integer({ min: -3, max: 9 }), { maxLength: 100, size: "max" }), (steps) => {
       const queue = new LinkedQueue<Thing>();
       const model: Thing[] = [];

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import { FairQueue, Flow } from "../fair-queue.ts";
 import { ManualClock } from "../testing/manual-clock.ts";
 import { Stream, type StreamHost } from "./stream.ts";
@@ -15,13 +15,13 @@ const HOST: StreamHost = {
   grant: () => undefined,
 };
 
-test("the stream table returns the same streams as a reference Map, even if some streams are long-lived", () => {
+test("the stream table returns the same streams as a reference Map, even if some streams are long-lived", async () => {
   const step = fc.oneof(
     { weight: 3, arbitrary: fc.record({ open: fc.integer({ min: 1, max: 40 }) }) },
     { weight: 2, arbitrary: fc.record({ close: fc.nat() }) },
     { weight: 2, arbitrary: fc.record({ closeNewest: fc.nat(60) }) },
   );
-  fc.assert(
+  await fc.assert(
     fc.property(fc.array(step, { maxLength: 60, size: "max" }), (steps) => {
       const streams = new Streams();
       const model = new Map<number, Stream>();

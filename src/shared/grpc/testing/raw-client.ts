@@ -47,7 +47,7 @@ export class RawResponse {
   /** The complete gRPC messages in the body. */
   get messages(): Uint8Array[] {
     const messages: Uint8Array[] = [];
-    for (let at = 0; this.body.length - at >= 5; ) {
+    for (let at = 0; this.body.length - at >= 5;) {
       const length = uint32At(this.body, at + 1);
       if (this.body.length - at < 5 + length) break;
       messages.push(this.body.subarray(at + 5, at + 5 + length));

@@ -18,7 +18,7 @@ export async function probeOwner(own: Claim, suspects: readonly Claimant[], keep
   await createEntry(join(directory, probe));
   try {
     const startedAt = nodeClock.now();
-    for (let waitMs = PROBE_MS; nodeClock.now() - startedAt < waitMs; ) {
+    for (let waitMs = PROBE_MS; nodeClock.now() - startedAt < waitMs;) {
       await sleep(POLL_MS);
       const names = await namesIn(directory);
       if (!names.includes(probe)) return true;

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { describe, it } from "node:test";
-import fc from "fast-check";
+import * as fc from "fast-check";
 import {
   deleteRangeRequest,
   putRequest,
@@ -146,8 +146,8 @@ describe("execution compared with the keyspace model", () => {
     txnRequest(2).map((txn) => ({ type: "txn" as const, request: txn })),
   );
 
-  it("accepts the keyspace model's responses, and computes the same changes and rejected puts as the model", () => {
-    fc.assert(
+  it("accepts the keyspace model's responses, and computes the same changes and rejected puts as the model", async () => {
+    await fc.assert(
       fc.property(fc.array(request, { minLength: 1, maxLength: 25 }), (requests) => {
         const model = new Model();
         const changes: CommittedChange[] = [];

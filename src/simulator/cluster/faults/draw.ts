@@ -119,7 +119,7 @@ export function drawFaults(random: SeededRandom, { members, durationMs, election
   const faults: Fault[] = [];
   if (kinds.length === 0) return faults;
   const weights = kinds.map((kind) => profiles[kind].weight);
-  for (let at = timeScale * QUIET_MS * random.fraction(); ; ) {
+  for (let at = timeScale * QUIET_MS * random.fraction(); ;) {
     at += random.between(0, 2 * pauseMs);
     if (at >= durationMs) return faults;
     const kind = choose(random, kinds, weights);

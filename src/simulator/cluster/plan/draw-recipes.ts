@@ -146,7 +146,7 @@ function drawClientFaults(
   const pauseMs = random.between(100, 1_500);
   const faults: ClientFault[] = [];
   if (weightedKinds.length === 0) return faults;
-  for (let at = random.between(0, 500); ; ) {
+  for (let at = random.between(0, 500); ;) {
     at += random.between(0, 2 * pauseMs);
     if (at >= durationMs) return faults;
     const kind = pick(random, weightedKinds);

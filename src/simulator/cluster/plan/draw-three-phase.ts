@@ -54,7 +54,7 @@ export function withThreePhase(plan: Plan): Plan {
 /** Draws a sequence of at least one network partition. Each divides the clients and the participants into two sides. */
 function drawPartitions(random: SeededRandom, programs: number, vaults: number, durationMs: number): ClientFault[] {
   const faults: ClientFault[] = [];
-  for (let at = random.between(0, durationMs / 4); at < durationMs; ) {
+  for (let at = random.between(0, durationMs / 4); at < durationMs;) {
     const forMs = random.between(100, 900);
     const members = ((1 + random.below(2 ** vaults - 2)) << FIRST_DATABASE_BIT) | pick(random, [0, ALL_MEMBERS_MASK]);
     faults.push({

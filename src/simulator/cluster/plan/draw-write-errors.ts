@@ -17,7 +17,7 @@ export function withWriteErrors(plan: Plan): Plan {
   const pauseMs = pick(random, [300, 1_500, 6_000]);
   const quotaProbability = pick(random, [0, 0.5]);
   const added: ClientFault[] = [];
-  for (let at = random.between(0, durationMs / 2); at < durationMs; ) {
+  for (let at = random.between(0, durationMs / 2); at < durationMs;) {
     const isFull = added.length > 0 && random.bernoulli(quotaProbability);
     const forMs = random.between(50, MAX_DURATION_MS);
     added.push({

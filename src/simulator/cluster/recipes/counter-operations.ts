@@ -104,8 +104,13 @@ export const useBarrier: Operation = async (ctx) => {
   const { recorder, incarnation } = ctx;
   const barrier = ctx.quorate.barrier(name);
   if (ctx.shared.faultsEnded) await barrier.open(ctx.callOptions());
-  else if (ctx.random.bernoulli(0.3)) return void (await barrier.close(ctx.callOptions()));
-  else if (ctx.random.bernoulli(0.4)) return void (await barrier.open(ctx.callOptions()));
+  else if (ctx.random.bernoulli(0.3)) {
+    await barrier.close(ctx.callOptions());
+    return;
+  } else if (ctx.random.bernoulli(0.4)) {
+    await barrier.open(ctx.callOptions());
+    return;
+  }
   const began = recorder.timestamp();
   await barrier.wait(ctx.shared.faultsEnded ? ctx.callOptions() : ctx.callOptionsWithTimeout());
   const key = `${namePrefix("barrier", name)}closed`;

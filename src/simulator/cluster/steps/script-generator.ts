@@ -14,13 +14,7 @@ import {
 
 /** A kind of instruction, or a common combination that independent draws would rarely give. */
 export type Production =
-  | Instruction["kind"]
-  | "allSettled"
-  | "recovered"
-  | "timeLimit"
-  | "fanOut"
-  | "finally"
-  | "branchRace";
+  Instruction["kind"] | "allSettled" | "recovered" | "timeLimit" | "fanOut" | "finally" | "branchRace";
 
 /** Where in a script an instruction is. */
 export interface Nesting {

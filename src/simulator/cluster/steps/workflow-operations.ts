@@ -167,7 +167,10 @@ async function retry(ctx: ClientContext, handle: TaskHandle<FlowResult>, { retri
 
 /** Clients share a few IDs, so their calls race and repeat. After an error, the workers must unlock the task. */
 async function rewind(ctx: ClientContext, handle: TaskHandle<FlowResult>, { retries }: Workflow): Promise<void> {
-  if (ctx.random.bernoulli(0.2)) return void (await handle.wake(ctx.callOptions()));
+  if (ctx.random.bernoulli(0.2)) {
+    await handle.wake(ctx.callOptions());
+    return;
+  }
   const { timestamp } = ctx.shared.steps;
   const call: RetryCall = { hasFrom: true, isRewind: true, invoked: timestamp(), returned: null };
   retries.add(call);

@@ -49,7 +49,9 @@ export class SimDatabaseClient implements Participant<SimDatabaseHandle> {
       if (expected !== null) await this.#faults.beforeRecordUpdate();
       return (await this.#call({ op: "replaceRecord", name, expected, next }, call)).is === "done";
     },
-    delete: async (names, call) => void (await this.#call({ op: "deleteRecords", names }, call)),
+    delete: async (names, call) => {
+      await this.#call({ op: "deleteRecords", names }, call);
+    },
     list: async (call) => recordsOf(await this.#call({ op: "listRecords" }, call)),
   };
   readonly #incarnation: ClientIncarnation;

@@ -84,7 +84,10 @@ async function sendOne(ctx: ClientContext, name: string, key: string | null): Pr
 
 async function replaySome(ctx: ClientContext, name: string): Promise<void> {
   const { deadLetters } = queueOf(ctx, name);
-  if (ctx.random.bernoulli(0.3)) return void (await deadLetters.replayAll(ctx.callOptionsWithTimeout()));
+  if (ctx.random.bernoulli(0.3)) {
+    await deadLetters.replayAll(ctx.callOptionsWithTimeout());
+    return;
+  }
   try {
     for await (const { messageId } of deadLetters.list(ctx.callOptionsWithTimeout())) {
       if (ctx.random.bernoulli(0.5)) await deadLetters.replay(messageId);

@@ -29,12 +29,20 @@ finds(
   { type: { attempts: 1 } },
 );
 finds("an effect that moves to a later step", /repeated the side effect "email"/, async (task, isNext, record) => {
-  await task.step("a", ({ key }) => void (isNext || record("email", key)));
-  await task.step("b", ({ key }) => void (isNext && record("email", key)));
+  await task.step("a", ({ key }) => {
+    if (!isNext) record("email", key);
+  });
+  await task.step("b", ({ key }) => {
+    if (isNext) record("email", key);
+  });
 });
 finds("an effect that moves to an earlier step", /skipped the side effect "email"/, async (task, isNext, record) => {
-  await task.step("a", () => void (isNext && record("email")));
-  await task.step("b", () => void (isNext || record("email")));
+  await task.step("a", () => {
+    if (isNext) record("email");
+  });
+  await task.step("b", () => {
+    if (!isNext) record("email");
+  });
 });
 finds("a step's own append that moves", /repeated append "log"/, async (task, isNext) => {
   await task.step("a", (step) => (isNext ? undefined : step.append("log", 1)));

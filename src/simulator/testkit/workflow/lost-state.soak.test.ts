@@ -51,7 +51,12 @@ finds("a flag across a child", /did not reach step "b"/, async (task, { child })
 for (const [message, cleanUp] of [
   [/"destroy" had the value undefined/, (record, id) => record("destroy", id)],
   [/"destroy" was missing/, (record, id) => id && record("destroy")],
-  [/also had the side effect "alert"/, (record, id) => void (id || record("alert"))],
+  [
+    /also had the side effect "alert"/,
+    (record, id) => {
+      if (!id) record("alert");
+    },
+  ],
 ]) {
   finds(
     `a variable that feeds a cleanup: ${message.source}`,

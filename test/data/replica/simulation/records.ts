@@ -60,7 +60,7 @@ export function amountOf(index: number, isNegative: boolean): bigint {
 /** Returns the signed digits of a sum of amounts, the lowest first. */
 export function digitsOf(sum: bigint): number[] {
   const digits: number[] = [];
-  for (let rest = sum; rest !== 0n; ) {
+  for (let rest = sum; rest !== 0n;) {
     const digit = BigInt.asIntN(4, rest);
     digits.push(Number(digit));
     rest = (rest - digit) / BASE;

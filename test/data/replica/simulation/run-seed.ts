@@ -54,7 +54,7 @@ async function heal(world: World): Promise<void> {
       const next = sites[(index + 1) % sites.length]?.model ?? model;
       return model.knowledge.missingFrom(next.knowledge, Infinity).map((missing) => `${next.name} lacks ${missing}`);
     });
-  for (const end = timeline.now + RECOVERY_MS; lacking().length > 0 && timeline.now < end; ) await world.run(1_000);
+  for (const end = timeline.now + RECOVERY_MS; lacking().length > 0 && timeline.now < end;) await world.run(1_000);
   if (lacking().length > 0) journal.violate("links catch up unasked", `after healing, ${lacking().join(", ")}`);
   for (const process of world.processes) {
     for (const link of process.links) {

@@ -57,8 +57,7 @@ export type CompetitorMessage =
 
 /** A message from the fenced resource to a competitor. */
 export type ResourceMessage =
-  | { readonly type: "answer"; readonly call: number; readonly response: number | boolean }
-  | { readonly type: "stop" };
+  { readonly type: "answer"; readonly call: number; readonly response: number | boolean } | { readonly type: "stop" };
 
 /** Returns a listener that splits a text stream into lines and passes each line's parsed JSON value to `handle`. */
 export function jsonLineReader(handle: (value: unknown) => void): (text: string) => void {

@@ -84,7 +84,7 @@ const buckets: Parser = {
   },
   parse(input) {
     const byBucket = BUCKET_NAMES.map(() => new Map<string, Entry>());
-    for (let at = 0; at + 3 < input.length; ) {
+    for (let at = 0; at + 3 < input.length;) {
       const key = input.subarray(at + 3, at + 3 + (input.readUInt8(at + 1) || 1));
       const value = input.subarray(at + 3 + key.length, at + 3 + key.length + input.readUInt8(at + 2));
       byBucket[input.readUInt8(at) % byBucket.length]?.set(key.toString("latin1"), { key, value });

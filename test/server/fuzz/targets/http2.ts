@@ -53,7 +53,7 @@ class InspectedWire extends TestWire {
 
   override write(pieces: readonly Uint8Array[]): number {
     const bytes = pieces.length === 1 ? (pieces[0] as Uint8Array) : Buffer.concat(pieces);
-    for (let at = bytes[0] === PREFACE.charCodeAt(0) ? PREFACE.length : 0; at < bytes.length; ) {
+    for (let at = bytes[0] === PREFACE.charCodeAt(0) ? PREFACE.length : 0; at < bytes.length;) {
       const end = at + FRAME_HEADER_BYTES + lengthAt(bytes, at);
       if (bytes[at + 3] === FrameType.goAway) this.#goAway = Buffer.from(bytes.subarray(at + FRAME_HEADER_BYTES, end));
       at = end;

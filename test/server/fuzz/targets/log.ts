@@ -73,7 +73,7 @@ function repair(file: Buffer, previousChain: number): number {
   if (header === null) return chain;
   const fileSeed = segmentSeed(header);
   let [number, start, digest, records] = [header.firstBatch, segmentHeaderBytes, 0, 0];
-  for (let at = start; at + recordHeaderBytes <= file.length && file[at + 12] !== 0; ) {
+  for (let at = start; at + recordHeaderBytes <= file.length && file[at + 12] !== 0;) {
     const dataAt = at + recordHeaderBytes;
     const length = file.readUInt32LE(at + 8);
     const isCommit = file[at + 12] === RecordType.commit && at + commitRecordBytes <= file.length;
@@ -112,7 +112,7 @@ const recovery: Parser = {
     const bytes = input.subarray(4);
     const files = new Map<string, Buffer>();
     let chain = 0;
-    for (let at = 0; at >= 0 && files.size < 3; ) {
+    for (let at = 0; at >= 0 && files.size < 3;) {
       const next = bytes.indexOf(MAGIC, at + 1);
       const file = bytes.subarray(at, next < 0 ? undefined : next);
       chain = repair(file, chain);

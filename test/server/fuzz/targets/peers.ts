@@ -37,7 +37,7 @@ const frames: Parser = {
   ],
   parse(input) {
     const bytes = input.subarray(2);
-    for (let at = 0; at + FRAME_HEADER_BYTES <= bytes.length; ) {
+    for (let at = 0; at + FRAME_HEADER_BYTES <= bytes.length;) {
       const end = at + FRAME_HEADER_BYTES + bytes.readUInt32LE(at);
       bytes.writeUInt32LE(
         crc32(bytes.subarray(at + FRAME_HEADER_BYTES, end), crc32(bytes.subarray(at, at + 16), 0)),

@@ -19,7 +19,7 @@ export async function audit(operator: Operator): Promise<void> {
   const { keyspace } = trial.world.server;
   for (const name of TYPES) {
     // Reading a status can complete a cancellation.
-    for (let revision = -1; revision !== keyspace.revision; ) {
+    for (let revision = -1; revision !== keyspace.revision;) {
       revision = keyspace.revision;
       const [type, tasks] = [observer.types[name], await operator.list({}, [name])];
       const problems = [

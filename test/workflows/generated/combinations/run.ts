@@ -81,7 +81,7 @@ async function finishAll(operator: Operator): Promise<void> {
     const lengths = await Promise.all(Object.values(observer.types).map((type) => type.length()));
     return lengths.reduce((sum, { blocked, waiting, running }) => sum + blocked + waiting + running, 0);
   };
-  for (let before = -1; before !== (await count()); ) {
+  for (let before = -1; before !== (await count());) {
     before = await count();
     await operator.until(async () => (await count()) === 0, STUCK_MS);
   }

@@ -122,7 +122,7 @@ class HdfsStorage implements FileStorage {
 
   async *#entries(path: string, ctx: OperationContext): AsyncGenerator<FileStatus> {
     try {
-      for (let query: Query = { op: "LISTSTATUS_BATCH" }; ; ) {
+      for (let query: Query = { op: "LISTSTATUS_BATCH" }; ;) {
         const { DirectoryListing: page } = await this.#nameNodes.call(path, query, ctx);
         const entries = page.partialListing.FileStatuses.FileStatus;
         yield* entries;

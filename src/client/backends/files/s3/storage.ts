@@ -113,7 +113,7 @@ class S3Storage implements FileStorage {
   async #uploads(Prefix: string | undefined, wanted: string, ctx: OperationContext): Promise<MultipartUpload[]> {
     const uploads: MultipartUpload[] = [];
     try {
-      for (let markers: object | null = {}; markers !== null; ) {
+      for (let markers: object | null = {}; markers !== null;) {
         const input: object = { Prefix, ...markers };
         const page = await this.#bucket.send("ListMultipartUploads", input, ctx);
         uploads.push(...(page.Uploads ?? []).filter(({ Key }) => Key.startsWith(wanted)));

@@ -79,7 +79,7 @@ class MultipartUpload {
   }
 
   async append(chunk: Uint8Array): Promise<void> {
-    for (let offset = 0; offset < chunk.length; ) {
+    for (let offset = 0; offset < chunk.length;) {
       this.#buffer ??= await this.#freeBuffer();
       const piece = chunk.subarray(offset, offset + this.#buffer.length - this.#filled);
       this.#buffer.set(piece, this.#filled);

@@ -50,7 +50,7 @@ export class InboxKeys {
   /** @param revision the snapshot's. Each row gets a later one. */
   async *keys(revision: number): AsyncGenerator<KeyValue, void, undefined> {
     const { id: s } = this.#connection.schema;
-    for (let last = "0"; ; ) {
+    for (let last = "0"; ;) {
       const [[page] = []] = await this.#connection.query(`SELECT ${s}.list_inbox($1)`, [last]);
       const rows = rowsOf(new Reader(bytesOf(page)));
       if (rows.length === 0) return;

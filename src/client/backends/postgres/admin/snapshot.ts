@@ -35,7 +35,7 @@ export class Snapshot {
         FROM (SELECT * FROM ${s}.kv WHERE key > $1 ORDER BY key LIMIT ${PAGE_ROWS}) listed) sized
       WHERE bytes_before < $2 ORDER BY key`;
     const size = new TransferSize(PAGE_BYTES, PAGE_MS);
-    for (let last = ""; ; ) {
+    for (let last = ""; ;) {
       const startedAt = performance.now();
       const rows = await this.#connection.query(page, [Buffer.from(last, "latin1"), size.bytes]);
       const hexDigits = rows.reduce((sum, [row]) => sum + (row?.length ?? 0), 0);

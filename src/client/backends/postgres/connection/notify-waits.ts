@@ -70,7 +70,7 @@ export class NotifyWaits {
     const sample = (connection: Connection): Promise<readonly Row[] | undefined> =>
       unlessDenied(connection.query(FIND_NOTIFIER, [writeLock]));
     const notifiers: string[] = [];
-    for (let misses = 0; notifiers.length < MAJORITY; ) {
+    for (let misses = 0; notifiers.length < MAJORITY;) {
       await ctx.sleep(SAMPLE_INTERVAL_MS, { background: true });
       const rows = await this.#pool.use(ctx, sample, false, "call", "urgent");
       if (rows === undefined) return;

@@ -14,7 +14,7 @@ export async function* allInboxRows(
   { database: { pool, schema }, clock, progress }: PostgresStore,
   options: CallOptions,
 ): AsyncGenerator<InboxRow, void, undefined> {
-  for (let last: string | undefined = "0"; last !== undefined; ) {
+  for (let last: string | undefined = "0"; last !== undefined;) {
     using ctx = new OperationContext(clock, { ...options, timeoutMs: PAGE_TIMEOUT_MS });
     const values: readonly string[] = [last];
     const read = (connection: Connection): Promise<readonly Row[]> =>

@@ -111,7 +111,7 @@ export class Mover implements TaskInbox {
     const label = "the search for a task in the inbox";
     using ctx = new OperationContext(store.clock, { ...options, timeoutMs, label }, lifetime);
     const moveAll = async (wanted: readonly string[]): Promise<void> => {
-      for (let afterId = "0"; ; ) {
+      for (let afterId = "0"; ;) {
         const rows = await table.readTasks(type, wanted, afterId, ctx);
         if (rows === null && wanted.length > 1) for (const id of wanted) await moveAll([id]);
         const last = rows?.at(-1);
@@ -138,7 +138,7 @@ export class Mover implements TaskInbox {
       { timeoutMs: TIMEOUT_MS, ...options, label: "reading the inbox" },
       lifetime,
     );
-    for (const until = clock.now() + CATCH_UP_MS; ; ) {
+    for (const until = clock.now() + CATCH_UP_MS; ;) {
       // Ages do not depend on how the server's clock is set.
       const ageMs = clock.wallClock() - time;
       const [oldest] = await ctx.raceKeepingAlive(outsideTrace(() => table.read(ANY_CLIENT, 1, ctx)));

@@ -71,7 +71,7 @@ export class Maintenance {
   async catchUp(limitMs: number, ctx: OperationContext): Promise<void> {
     const { clock, poller } = this.#store;
     // The time that a suspended server takes to start does not count.
-    for (let stopAt: number | undefined; (await poller.poll(ctx)).expiryMs === 0; ) {
+    for (let stopAt: number | undefined; (await poller.poll(ctx)).expiryMs === 0;) {
       const isRepeat = stopAt !== undefined;
       stopAt ??= clock.now() + Math.min(limitMs, ctx.remainingMs / 2);
       const dueMs = await this.expireLeases(ctx).catch((error: unknown) =>

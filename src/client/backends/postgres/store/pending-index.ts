@@ -49,7 +49,7 @@ export class PendingIndex {
   /** Follows the build of any client until it ends, and takes over if another's fails. */
   async #follow(ctx: OperationContext): Promise<void> {
     let ownBuild: Promise<boolean> | null = null;
-    for (let lastBlocker: string | null = null; ; ) {
+    for (let lastBlocker: string | null = null; ;) {
       let state: IndexState;
       try {
         state = await this.#readState();

@@ -42,7 +42,10 @@ export function txnResult(plan: Plan, body: Reader, revision: number): TxnResult
     return { type: op.type, revision: current, result: { deleted: count, prevKvs: found?.sort(byKey) ?? [] } };
   };
   const skip = (op: RequestOp): void => {
-    if (op.type !== "txn") return void operations++;
+    if (op.type !== "txn") {
+      operations++;
+      return;
+    }
     txns++;
     op.request.failure.forEach(skip);
     op.request.success.forEach(skip);

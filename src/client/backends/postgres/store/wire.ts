@@ -142,7 +142,7 @@ export class Reader {
 export function decodeEvents(rows: readonly Buffer[]): WatchEvent[] {
   const entries: { readonly position: number; readonly event: WatchEvent }[] = [];
   for (const row of rows) {
-    for (const reader = new Reader(row); reader.hasMore; ) {
+    for (const reader = new Reader(row); reader.hasMore;) {
       const position = reader.int();
       const kv = reader.kv();
       const prevKv = kv.version === 1 ? null : reader.kv();

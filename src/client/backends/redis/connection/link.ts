@@ -159,7 +159,10 @@ export class Link {
       }
       if (this.#unsent === null) send();
       // A command that was rejected as not sent must stay unsent.
-      else this.#unsent.push(() => void (this.#pending.has(reject) && send()));
+      else
+        this.#unsent.push(() => {
+          if (this.#pending.has(reject)) send();
+        });
     });
   }
 

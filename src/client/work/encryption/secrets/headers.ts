@@ -59,7 +59,7 @@ async function* keysIn(
   { key, rangeEnd }: KeyRange,
   ctx: OperationContext,
 ): AsyncGenerator<KeyValue, void, undefined> {
-  for (let [from, revision, limit] = [key, 0, PAGE_KEYS]; ; ) {
+  for (let [from, revision, limit] = [key, 0, PAGE_KEYS]; ;) {
     try {
       const request = rangeRequest(from, { rangeEnd, revision, limit, maxCount: 0 });
       const page = await ctx.race(store.range(request, { ...ctx.callOptions(), consistency: "linearizable" }));

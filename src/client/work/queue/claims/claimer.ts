@@ -44,8 +44,7 @@ export interface MessageCandidate {
 }
 
 export type Candidate =
-  | MessageCandidate
-  | { readonly type: "group"; readonly partition: number; readonly groupKey: ByteString };
+  MessageCandidate | { readonly type: "group"; readonly partition: number; readonly groupKey: ByteString };
 
 /**
  * The maximum number of messages in a `Run`. With two operations per message, it stays within the operation limit of one

@@ -29,7 +29,7 @@ export async function promoteAll(
 ): Promise<void> {
   const { store } = batcher.session;
   const deadline = store.clock.now() + PROMOTION_BUDGET_MS;
-  for (let moved = MAX_BATCH; moved === MAX_BATCH && store.clock.now() < deadline; ) {
+  for (let moved = MAX_BATCH; moved === MAX_BATCH && store.clock.now() < deadline;) {
     moved = await promote(layout, batcher, failureLog, ctx);
   }
 }

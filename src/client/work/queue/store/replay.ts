@@ -24,7 +24,7 @@ export async function replayLetters(
   ctx: OperationContext,
 ): Promise<number> {
   let replayed = 0;
-  for (let remaining = listed; remaining.length > 0; ) {
+  for (let remaining = listed; remaining.length > 0;) {
     const found = await readValues(store, remaining.slice(0, LETTERS_PER_TXN), ctx);
     let bytes = 0;
     const letters = found.filter(({ key, value }, at) => {

@@ -74,7 +74,9 @@ export class DirectWaits {
       submittedAt: 0,
       change: Promise.withResolvers(),
       state: "submitting",
-      [Symbol.dispose]: () => void (this.#waits.get(key) === wait && this.#waits.delete(key)),
+      [Symbol.dispose]: () => {
+        if (this.#waits.get(key) === wait) this.#waits.delete(key);
+      },
     };
     if (this.#subscription?.isActive() !== true || !messageId.endsWith(this.#messageIdSuffix))
       wait.change.resolve("watch");

@@ -174,6 +174,7 @@ function contextOf(members: readonly Member[], signal: AbortSignal): BatchContex
   return asContext({
     get signal() {
       // Reading an attempt's signal tells a closing client that its handler can be stopped.
+      // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the getter records the read
       if (!isUsed) for (const { attempt } of members) void attempt.signal;
       isUsed = true;
       return signal;

@@ -23,7 +23,7 @@ export function explore(bounds: Bounds): Exploration {
     outcomes: [...checker.outcomes].sort(),
     violation,
   });
-  for (let level = [initial]; level.length > 0; ) {
+  for (let level = [initial]; level.length > 0;) {
     const nextLevel: State[] = [];
     for (const state of level) {
       const key = world.keyOf(state);

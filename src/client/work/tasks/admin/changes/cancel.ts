@@ -70,7 +70,10 @@ async function completeWhenReleased(typeContext: TaskTypeContext, id: string): P
     using ctx = clusterContext(typeContext.store);
     const [task] = await readTasks(typeContext, [id], false, ctx);
     if (task?.cancellation === undefined) return;
-    if (task.position !== "claimed") return void (await completeCancellations(typeContext, [id], ctx));
+    if (task.position !== "claimed") {
+      await completeCancellations(typeContext, [id], ctx);
+      return;
+    }
   }
 }
 

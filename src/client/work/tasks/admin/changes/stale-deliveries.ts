@@ -47,7 +47,7 @@ export async function failIfRecipientIsGone(
       : null;
   const options = { withSettings: true, onLeaseLost: () => sending.resultLeases.retire() };
   const backlog = sending.keys.keyed(encodeLimitKey(recipientId));
-  for (let from = backlog; ; ) {
+  for (let from = backlog; ;) {
     const read = getOp(from, { rangeEnd: prefixEnd(backlog), limit: PAGE, maxCount: 0 });
     const { kvs } = (await readNamed(sending.store, { page: read }, ctx)).page;
     const stale = kvs.filter(({ createRevision }) => createRevision < createdAt);

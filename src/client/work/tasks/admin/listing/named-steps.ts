@@ -31,7 +31,7 @@ export async function readStepResults(
 ): Promise<unknown[]> {
   using ctx = new OperationContext(typeContext.store.clock, call);
   const search = { typeContext, id, name, ctx };
-  for (let version = await readVersion(search); version.revision !== 0; ) {
+  for (let version = await readVersion(search); version.revision !== 0;) {
     const { isOpen, revision } = version;
     const stored = await (isOpen ? fromSteps(search) : fromCache(search, revision));
     // A finish or a retry moves the steps.

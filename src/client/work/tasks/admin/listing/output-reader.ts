@@ -137,7 +137,7 @@ export class OutputReader implements Disposable {
 
   async *stream<T>(name: string, after: number | undefined): AsyncGenerator<TaskStreamEntry<T>, void, undefined> {
     const description = `the stream ${JSON.stringify(name)} of task ${this.#id}`;
-    for (let page: Page | undefined; ; ) {
+    for (let page: Page | undefined; ;) {
       page = await this.#readPage(name, after, page);
       const { record, dropped, last, entries } = page;
       after ??= dropped;

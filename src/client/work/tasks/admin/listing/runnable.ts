@@ -178,7 +178,7 @@ async function oldestMessage(
   ctx: OperationContext,
 ): Promise<KeyValue | undefined> {
   const heads = backlogs.flatMap(({ kvs }) => kvs);
-  for (let last = backlogs.flatMap(({ kvs, count }) => (count > 1 ? kvs : [])); last.length > 0; ) {
+  for (let last = backlogs.flatMap(({ kvs, count }) => (count > 1 ? kvs : [])); last.length > 0;) {
     const reads = last.map(({ key }) => {
       const rangeEnd = prefixEnd(key.slice(0, key.lastIndexOf("/") + 1));
       // Message IDs start with a hexadecimal digit.

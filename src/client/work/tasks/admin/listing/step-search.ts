@@ -46,7 +46,7 @@ export async function hasArchivedStep(
 ): Promise<boolean> {
   if (search.state === "waiting") return false;
   // `rest` is what has been read from `start` on.
-  for (let start = 0, rest = ""; start < bytes; ) {
+  for (let start = 0, rest = ""; start < bytes;) {
     const item = archivedItemAt(rest, 0);
     const isNamed = item !== null && hasName(item.path, search);
     if (item === null || (isNamed && rest.length < item.end && !rest.includes("\n", item.start))) {

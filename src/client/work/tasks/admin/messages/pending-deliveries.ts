@@ -72,7 +72,7 @@ export async function findDelivery(
   const backlog = sending.keys.keyed(encodeLimitKey(id));
   const seen = new Set<string>();
   let used: { messages: number; bytes: number } | undefined;
-  for (let from = backlog; ; ) {
+  for (let from = backlog; ;) {
     const reads = {
       slots: slotsOp(sending, id),
       page: getOp(from, { rangeEnd: prefixEnd(backlog), limit: PAGE, maxCount: 0 }),

@@ -235,7 +235,7 @@ async function readData(typeContext: TaskTypeContext, id: string, ctx: Operation
 async function* childrenOf(typeContext: TaskTypeContext, run: string, ctx: OperationContext): AsyncGenerator<string[]> {
   const prefix = typeContext.keys.record(run);
   const page = { rangeEnd: prefixEnd(prefix), limit: TASKS_PER_CHANGE, keysOnly: true, maxCount: 0 };
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const kvs = await readerFor(typeContext, ctx)(rangeRequest(from, page));
     const suffixes = kvs.map(({ key }) => decodeURIComponent(key.slice(prefix.length)));
     yield suffixes.filter((suffix) => CHILD_SUFFIX.test(suffix)).map((suffix) => run + suffix);

@@ -25,7 +25,7 @@ export async function cancelUnlessDone(
   ctx: OperationContext,
   keepSteps = false,
 ): Promise<boolean> {
-  for (let triedAt = 0; ; ) {
+  for (let triedAt = 0; ;) {
     if (await cancelTask(typeContext, id, ctx)) return true;
     const [task] = await readTasks(typeContext, [id], false, ctx);
     // A retry has come first.

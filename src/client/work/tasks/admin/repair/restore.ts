@@ -45,7 +45,7 @@ export async function restoreSteps(
   const { succeeded, responses } = await write([{ type: "txn", request: begin }, getOp(notice)]);
   if (!succeeded) return null;
   compare.push(comparison(notice, { modRevision: rangeAt(responses, 1).kvs[0]?.modRevision ?? 0 }));
-  for (const pending = [...data]; pending.length > 0; ) {
+  for (const pending = [...data]; pending.length > 0;) {
     let bytes = 0;
     const tooMany = pending.findIndex(
       ([, value], at) => ((bytes += value.length) > MAX_VALUE_BYTES && at > 0) || at === KEYS_PER_WRITE,

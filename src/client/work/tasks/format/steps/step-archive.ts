@@ -114,7 +114,7 @@ export function hasCalls(data: StepData): boolean {
 /** @throws QuorateError `MALFORMED` */
 export function unpackArchive(prefix: ByteString, packed: ByteString, stepBytes: number = packed.length): StepData {
   const data: StepData = new Map();
-  for (let at = 0; at < stepBytes; ) {
+  for (let at = 0; at < stepBytes;) {
     const item = archivedItemAt(packed, at);
     if (item === null) throw malformed(`the steps at ${prefix}`);
     data.set(item.path, packed.slice(item.start, (at = item.end)));

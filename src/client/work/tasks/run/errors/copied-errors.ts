@@ -95,7 +95,9 @@ export class CopiedErrors {
     };
     const { classes } = typeContext.codec;
     let isBuilt = false;
-    const report = (part: LostPart): void => void (isBuilt && this.#onLostRead(stored, part));
+    const report = (part: LostPart): void => {
+      if (isBuilt) this.#onLostRead(stored, part);
+    };
     const error = new Reviver(restoreClass, report, child === undefined, classes).error(
       "error",
       texts,

@@ -109,7 +109,7 @@ export async function runAttempts(
   // The stored results, or those that came during that write, may show that this step has lost a race, and was compensated.
   let dueAt =
     started.dueAt ?? (starting !== null || call.wasHeld || runner.replay.isBehind ? started.startedAt : undefined);
-  for (let step = { ...started, dueAt: undefined, error: undefined }; ; ) {
+  for (let step = { ...started, dueAt: undefined, error: undefined }; ;) {
     if (dueAt !== undefined && runner.mayStart) await scheduler.pause({ ...step, dueAt }, call, backoff);
     if (!runner.mayStart) return;
     if (runner.leavesToNextWorker()) return;

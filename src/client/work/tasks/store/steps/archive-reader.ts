@@ -111,7 +111,7 @@ export class ArchiveReader implements Disposable {
     if (bytes <= CHUNK_BYTES) return bytes === 0 ? [] : [{ start: 0, end: bytes, lowest: "", highest: "\xff" }];
     const blocks: Block[] = [];
     // `rest` is what has been read from `start` on.
-    for (let start = 0, rest = ""; start < bytes; ) {
+    for (let start = 0, rest = ""; start < bytes;) {
       const from = start + rest.length;
       if (from >= bytes || rest.length > CHUNK_BYTES) throw malformed(`the steps at ${prefix}`);
       rest += await this.#readBytes(from, Math.min(bytes, from - (from % CHUNK_BYTES) + CHUNK_BYTES), signal);

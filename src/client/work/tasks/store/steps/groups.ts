@@ -25,7 +25,7 @@ export async function readGroups(
   const { store, keys } = typeContext;
   const root = keys.steps(id);
   const reads = { record: getOp(keys.record(id)), markers: getPrefixOp(root + PATHS.allChildren, { keysOnly: true }) };
-  for (let triedAt = 0; ; ) {
+  for (let triedAt = 0; ;) {
     const found = await readNamed(store, reads, ctx);
     const [kv] = found.record.kvs;
     if (kv === undefined) return null;

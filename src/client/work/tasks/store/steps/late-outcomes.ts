@@ -26,7 +26,7 @@ export async function keepLateOutcomes(
   const mailbox = keys.steps(task.id) + PATHS.outcomes;
   const page = { rangeEnd: prefixEnd(mailbox), limit: OUTCOMES_PER_WRITE, maxCount: 0 };
   let revision: number | undefined;
-  for (let from = mailbox; ; ) {
+  for (let from = mailbox; ;) {
     const { kvs, header } = await ctx.race(store.range(rangeRequest(from, page), ctx.callOptions()));
     revision ??= header.revision;
     if (kvs.length > 0 && !(await commit(typeContext, [moveOutcomes(keys, task, kvs)], ctx))) return null;

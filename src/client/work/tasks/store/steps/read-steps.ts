@@ -48,7 +48,7 @@ export async function readSteps(
   const request = firstPageOf(root, under);
   let seenRevision: number | undefined;
   let totals: KeyValue | undefined;
-  for (let kvs = firstPage ?? (await read(request)); ; ) {
+  for (let kvs = firstPage ?? (await read(request)); ;) {
     seenRevision ??= Math.max(0, ...kvs.map(({ modRevision }) => modRevision));
     for (const kv of kvs) {
       const path = kv.key.slice(root.length);
@@ -64,7 +64,7 @@ export async function readSteps(
 export async function readRuns(read: ReadRange, root: ByteString): Promise<ByteString[]> {
   const first = { rangeEnd: root + PATHS.reservations, keysOnly: true, limit: 1, maxCount: 0 };
   const runs: ByteString[] = [];
-  for (let from = root + PATHS.steps; ; ) {
+  for (let from = root + PATHS.steps; ;) {
     const [kv] = await read(rangeRequest(from, first));
     if (kv === undefined) return runs;
     const run = PATHS.runOf(kv.key.slice(root.length));

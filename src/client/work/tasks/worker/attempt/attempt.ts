@@ -333,6 +333,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
 
   #callHandler(): void {
     // The replay begins before the first call.
+    // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the getter creates the runner
     if (this.#task.hasStoredSteps) void this.#stepRunner;
     const onThrow = (thrown: unknown): void => void this.report({ type: "throw", thrown });
     try {

@@ -42,7 +42,7 @@ export async function finishTask(
   let { parent } = delivery.value;
   let request =
     record.state === "failed" && task.history.isCancelled !== true ? keys.cancellation(delivery.value.id) : null;
-  for (let hasLostLease = false; ; ) {
+  for (let hasLostLease = false; ;) {
     try {
       const lease = resultLeases.tryLease(record.state) ?? (await grantLease(task, record));
       const isFailed = record.state === "failed";

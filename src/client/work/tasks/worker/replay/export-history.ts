@@ -31,7 +31,7 @@ const MAX_COMPACTIONS = 3;
 export async function* idsWithSteps(typeContext: TaskTypeContext, ctx: OperationContext): AsyncGenerator<string> {
   const [read, prefix] = [readerFor(typeContext, ctx), typeContext.keys.allSteps];
   const page = { rangeEnd: prefixEnd(prefix), limit: KEYS_PER_READ, keysOnly: true, maxCount: 0 };
-  for (let from = prefix; ; ) {
+  for (let from = prefix; ;) {
     const parts = (await read(rangeRequest(from, page))).map(({ key }) => key.slice(prefix.length).split("/")[0] ?? "");
     for (const part of new Set(parts)) yield decodeURIComponent(part);
     if (parts.length < KEYS_PER_READ) return;
