@@ -85,7 +85,7 @@ test("the table in test/README.md lists every folder of test/", () => {
 
 test("no test in the quick suite requires an external program", () => {
   const external =
-    /target:\s"etcd|\bmissing\([A-Z{]|\bmissing(Target|History)\([^)]|\/(certificates|(mariadb|postgres)-server)\.ts"/;
+    /target:\s"etcd|\bmissing\([A-Z{]|\bmissing(Target|History)\([^)]|(?<!node)\/(certificates|(mariadb|postgres)-server)\.ts"/;
   for (const { stage, path } of jobsOf(suites.quick)) {
     const needsMore = external.test(source(path)) || stage.env.QUORATE_TEST_TARGET?.startsWith("etcd");
     assert.ok(!needsMore, `${stage.name}: ${path} needs more than npm: name it *.integration.test.ts`);

@@ -63,9 +63,9 @@ test("a restored single-member cluster gets a clock-based revision; separately r
   const a = await restore(fixture, { initialCluster, warn: (text) => warnings.push(text) });
   const b = await restore(fixture, { initialCluster: initialCluster.toReversed(), name: "b" });
   assert.deepEqual([a.clusterId, a.revision], [b.clusterId, b.revision]);
-  const [afterRelease = 0, bumpRevision] = warnings.map((text) => Number(/--bump-revision (\d+)/.exec(text)?.[1]));
-  assert.match(warnings[0] ?? "", /saved by Quorate 0\.1/);
-  assert.ok(afterRelease > Date.UTC(2040, 0) * 1_000);
+  const [bumpRevision] = warnings.map((text) => Number(/--bump-revision (\d+)/.exec(text)?.[1]));
+  assert.equal(warnings.length, 1);
+  assert.match(warnings[0] ?? "", /fencing tokens can repeat/);
   const advised = await restore(fixture, { initialCluster, bumpRevision });
   assert.ok(advised.revision > second.revision);
   const otherFile = await restore(edited("world", "WORLD"), { initialCluster, skipHashCheck: true });

@@ -8,7 +8,7 @@ const FRAME = /\n {4}at .*stack-frames\.test\.ts:\d+/;
 
 test("a stack has no frames, but its report has", () => {
   using _hidden = hideStackFrames();
-  for (const error of [new TypeError("wrong"), AbortSignal.abort().reason]) {
+  for (const error of [new TypeError("wrong"), new DOMException("aborted", "AbortError")]) {
     assert.match(fullStackOf(error), FRAME);
     assert.doesNotMatch(error.stack, /\n/);
   }

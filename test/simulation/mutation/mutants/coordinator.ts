@@ -190,7 +190,7 @@ export const coordinator: readonly Mutant[] = [
     tcc,
     {
       file: barrier,
-      text: "        if (own !== null) return duplicateOf(key, { value: own.result, types: own.types, notStored: own.notStored });\n",
+      text: "        if (own !== null)\n          return duplicateOf(key, { value: own.result, types: own.types, notStored: own.notStored }, classes);\n",
       replacement: "",
     },
   ),
