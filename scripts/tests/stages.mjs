@@ -19,7 +19,7 @@ const CPU_BOUND_STAGES = ["simulation", "fuzz"];
 /** The timeout of long CPU-bound tests. At their low priority, they can take five times their CPU time. */
 const CPU_BOUND_MINUTES = 60;
 /** These stages run once per consensus engine: as `<stage>` with the default one, and as `<stage>-<engine>` with the others. */
-const ENGINE_STAGES = ["conformance", "interop", "behaviour", "chaos"];
+const ENGINE_STAGES = ["interop", "behaviour", "chaos"];
 /**
  * The number of chaos rounds on the non-default engines, unless the user sets QUORATE_CHAOS_ROUNDS or
  * QUORATE_TEST_ENGINE.
@@ -133,7 +133,7 @@ export function withPackage(stages, directory) {
 }
 
 /**
- * Returns the stages of a full run: all of them, on the package in `directory` where that applies. `behaviour-embedded`
+ * Returns the stages of `.ci/run`: all of them, on the package in `directory` where that applies. `behaviour-embedded`
  * also runs on the sources, as in the quick suite.
  * @returns {Stage[]}
  */

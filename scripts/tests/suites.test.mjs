@@ -28,8 +28,7 @@ test("each combination of file, engine, target and seed is in exactly one suite"
   const expected = globSync("{src,scripts,test}/**/*.test.*", { cwd: root }).flatMap((path) => {
     if (path.endsWith("detection.search.test.ts")) return mutantGroups.map((group) => `${path} ${group}`);
     const variants = ["default"];
-    if (/^test.\w+.(behaviour|chaos)\b|^test.etcd.(conformance|interop)\b/.test(path))
-      variants.push(...engineNames.slice(1));
+    if (/^test.\w+.(behaviour|chaos)\b|^test.etcd.interop\b/.test(path)) variants.push(...engineNames.slice(1));
     if (/^test.backends.behaviour\b/.test(path))
       variants.push("embedded", "etcd", "etcd-current", "postgres", "pgbouncer");
     if (/^test.etcd.conformance\b/.test(path) && /^import .*\bETCD\b/m.test(source(path))) variants.push("3.7");

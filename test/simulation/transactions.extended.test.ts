@@ -3,7 +3,7 @@ import { test } from "node:test";
 import { engines } from "../../src/server/consensus/engines.ts";
 import { simulate } from "./simulate.ts";
 
-/** Number of seeds per engine. `more-seeds.search.test.ts` runs the next ones. `QUORATE_TEST_TRANSACTION_SEEDS` overrides it. */
+/** Number of seeds per engine. `QUORATE_TEST_TRANSACTION_SEEDS` overrides it. */
 const DEFAULT_SEEDS = 2;
 const seedsOverride = Number(process.env["QUORATE_TEST_TRANSACTION_SEEDS"] ?? 0);
 
