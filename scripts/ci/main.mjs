@@ -1,4 +1,4 @@
-// The program behind `.ci/run`: selects the gate, the rest or the searches, and runs its sections and its tests.
+// The program behind `.ci/run`: selects the files of a run, and runs its sections and its tests.
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -8,7 +8,7 @@ import { LATEST } from "../../test/upgrades/releases.ts";
 import { jobsOf, longestFirst, split } from "../tests/jobs.mjs";
 import { DURATIONS, ResultLog, readPasses } from "../tests/results.mjs";
 import { allStages } from "../tests/stages.mjs";
-import { runOf, suiteOf } from "../tests/suites.mjs";
+import { isInRelease, runOf, suiteOf } from "../tests/suites.mjs";
 import { TestRun } from "../tests/test-run.mjs";
 import { changedJobs, mostUrgentFirst, needsOwnChange } from "./priority.mjs";
 import { CHECK_IDS, PACKAGE_ID, Sections } from "./sections.mjs";
@@ -16,12 +16,12 @@ import { CHECK_IDS, PACKAGE_ID, Sections } from "./sections.mjs";
 const REST_MINUTES = 30;
 const USAGE = `.ci/run              the gate: static checks, npm test, the package, and every backend on its real server
   --checks           only the gate's static checks, which include the API reference and the site
-  --rest             the other tests: first those of changed folders, then those whose last pass is oldest
+  --release          the tests of a release: the gate, and most .extended and .browser files
+  --rest             tests outside the gate: first those of changed folders, then those whose last pass is oldest
   --search           mutants, fuzzing and long simulations, in the same order
   --changed          with --rest or --search: only the folders changed since a file's last pass, or since the release;
                      --rest also omits soak tests and the data of earlier releases, unless the file itself has changed
   --minutes N        the time limit of --rest (default: ${REST_MINUTES}) or of --search (default: none)
-  --full             the gate, the rest and the searches, without a time limit
   --resume           skip what passed in the previous run; give the same other options
   --part I/N         run one of N equal parts, for parallel machines
   --record           update the durations in ${DURATIONS}, for a release
@@ -40,9 +40,9 @@ const application = join(temporary, "app");
 const stages = allStages(root, engineNames, join(application, "node_modules", "quorate"));
 const passes = readPasses(root);
 const all = jobsOf(stages, root, passes);
-const hasGate = options.run === "gate" || options.run === "full";
+const hasGate = options.run === "gate" || options.run === "release";
 const order = hasGate ? longestFirst : (list) => mostUrgentFirst(list, passes, root, LATEST);
-const selected = all.filter((job) => options.run === "full" || runOf(job) === options.run);
+const selected = all.filter((job) => (options.run === "release" ? isInRelease(job) : runOf(job) === options.run));
 const part = split(selected, options.parts)[options.part - 1];
 const hasChecks = hasGate && options.part === 1;
 const isJudgedAlone = (job) => options.run === "rest" && needsOwnChange(job);
@@ -92,7 +92,7 @@ function parseCommandLine() {
   const flags = {
     rest: flag,
     search: flag,
-    full: flag,
+    release: flag,
     checks: flag,
     changed: flag,
     resume: flag,
@@ -112,7 +112,7 @@ function parseCommandLine() {
     console.log(USAGE);
     process.exit(0);
   }
-  const [run = "gate", other] = ["rest", "search", "full"].filter((name) => values[name]);
+  const [run = "gate", other] = ["rest", "search", "release"].filter((name) => values[name]);
   if (other !== undefined) usageError(`--${run} and --${other} are different runs: give one of them`);
   const { minutes = run === "rest" ? String(REST_MINUTES) : undefined } = values;
   if (minutes !== undefined) {

@@ -90,7 +90,7 @@ export function needsOwnChange({ stage, path }) {
  * none. Uncommitted changes count.
  * @param {readonly import("../tests/jobs.mjs").Job[]} jobs
  * @param {Map<string, import("../tests/results.mjs").Pass>} passes
- * @param {string} release the commit of the latest release, on which every job passed
+ * @param {string} release the commit of the latest release
  * @param {(job: import("../tests/jobs.mjs").Job) => boolean} [isJudgedAlone] for such a job, only its own file counts
  */
 export function changedJobs(jobs, passes, root, release, isJudgedAlone = () => false) {

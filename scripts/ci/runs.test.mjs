@@ -6,9 +6,11 @@ import { test } from "node:test";
 import { engineNames } from "../../src/server/consensus/engine-names.ts";
 import { BACKEND_BUGS } from "../../test/simulation/mutation/backend-bugs.ts";
 import { jobsOf, split } from "../tests/jobs.mjs";
+import { readDurations } from "../tests/results.mjs";
 import { allStages, findStages } from "../tests/stages.mjs";
-import { runOf, selectSuite } from "../tests/suites.mjs";
+import { isInRelease, kindOf, runOf, selectSuite } from "../tests/suites.mjs";
 import { foldersOf, SUBJECTS } from "./priority.mjs";
+import { CHECK_IDS, PACKAGE_ID } from "./sections.mjs";
 
 const root = join(import.meta.dirname, "..", "..");
 const jobs = jobsOf(allStages(root, engineNames, "/package"), root);
@@ -92,6 +94,32 @@ test("mutants, fuzzers and long simulations are searches, and other long tests a
   }
 });
 
+test("a release runs the gate and the longer tests of tasks, workflows, transactions, upgrades and the package", () => {
+  const release = new Set(jobs.filter(isInRelease));
+  const folders = /^test\/(jobs|workflows|transactions|upgrades|manual|integrations|backends\/postgres)\//;
+  const longer = rest.filter(({ stage, path }) => folders.test(path) && kindOf(stage, path) !== "soak");
+  assert.ok(longer.length > 100);
+  assert.deepEqual(idsOf([...gate, ...longer].filter((job) => !release.has(job))), []);
+  assert.deepEqual(idsOf([...release].filter(({ stage, path }) => /soak|search/.test(kindOf(stage, path)))), []);
+});
+
+test("by the committed durations, a release takes at most two hours on two cores", (t) => {
+  // An assumption: tests also wait, so the cores are not always busy.
+  const busyCores = 2 * 0.85;
+  const durations = readDurations(root);
+  const recorded = (ids) => ids.flatMap((id) => durations.get(id)?.cpuSeconds ?? []);
+  const byKind = Map.groupBy(jobs.filter(isInRelease), ({ stage, path }) => kindOf(stage, path));
+  let cpuSeconds = 0;
+  for (const ids of [[...CHECK_IDS, PACKAGE_ID], ...byKind.values().map(idsOf)]) {
+    // A file without a record counts as the mean of its kind.
+    const known = recorded(ids);
+    cpuSeconds += (ids.length * known.reduce((sum, seconds) => sum + seconds)) / known.length;
+  }
+  const minutes = Math.ceil(cpuSeconds / busyCores / 60);
+  t.diagnostic(`about ${minutes} minutes`);
+  assert.ok(minutes <= 120, `about ${minutes} minutes: shorten a long file, or name it *.soak.test.ts`);
+});
+
 test("parts hold each job once, and have the same size", () => {
   const parts = split(gate, 3);
   assert.deepEqual(idsOf(parts.flat()), idsOf(gate));
@@ -110,7 +138,7 @@ test("a time limit is refused for the gate, and so are two runs at once", () => 
     ["--minutes 5", /only --rest and --search have a time limit/],
     ["--rest --minutes soon", /--minutes soon: give a whole number/],
     ["--changed", /--changed needs --rest or --search/],
-    ["--rest --full", /--rest and --full are different runs/],
+    ["--rest --release", /--rest and --release are different runs/],
   ]) {
     const command = [join(import.meta.dirname, "main.mjs"), "--list", ...args.split(" ")];
     const { status, stderr } = spawnSync(process.execPath, command, { encoding: "utf8" });

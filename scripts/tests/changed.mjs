@@ -18,7 +18,7 @@ const READERS = [
   [/\.md$/, "test/manual/snippets.slow.test.ts"],
   [/^src\//, "test/simulation/mutation/mutants.test.ts"],
   [/\.test\.\w+$/, "scripts/tests/suites.test.mjs"],
-  [/\.test\.\w+$|^README\.md$/, "scripts/ci/runs.test.mjs"],
+  [/\.test\.\w+$|^README\.md$|^test\/passes\.tsv$/, "scripts/ci/runs.test.mjs"],
 ];
 /** A change to one of these can affect any test. */
 const GLOBAL = ["package.json", "package-lock.json"];

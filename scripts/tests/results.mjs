@@ -91,7 +91,8 @@ export function recordDurations(root, results) {
   writeTable(root, DURATIONS, DURATION_COLUMNS, durations, (it) => [rounded(it.seconds), rounded(it.cpuSeconds)]);
 }
 
-function readDurations(root) {
+/** @returns {Map<string, Pass>} by job ID: its committed durations */
+export function readDurations(root) {
   return readTable(root, DURATIONS, DURATION_COLUMNS, ([seconds, cpuSeconds]) => ({
     seconds: Number(seconds),
     cpuSeconds: Number(cpuSeconds),

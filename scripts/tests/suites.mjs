@@ -36,6 +36,19 @@ export function runOf({ stage, path }) {
   return KINDS[kindOf(stage, path)].run;
 }
 
+/** Of these stages, a release runs only the gate's files and those of PostgreSQL, so that it fits in two hours. */
+const SHORTENED_STAGES = ["backends", "scripts", "server"];
+
+/**
+ * Whether `.ci/run --release` runs a job: the gate, and the `.extended` and `.browser` files of most stages.
+ * @param {import("./jobs.mjs").Job} job
+ */
+export function isInRelease({ stage, path }) {
+  const { suite, run } = KINDS[kindOf(stage, path)];
+  const isShortened = SHORTENED_STAGES.includes(stage.name) && !path.startsWith("test/backends/postgres/");
+  return run === "gate" || (suite === "integration" && !isShortened);
+}
+
 export function isSlow(stage, path) {
   return kindOf(stage, path) === "slow";
 }
