@@ -46,22 +46,22 @@ test("in a checkout, bin/quorate runs the sources, passes them its arguments and
 });
 
 test("in an installed package, bin/quorate runs the compiled files", () => {
-  const result = quorate(createLayout({ "dist/cli/main.js": compiled }), ["get", "k"], "22.12.0");
+  const result = quorate(createLayout({ "dist/cli/main.js": compiled }), ["get", "k"], "26.0.0");
   assert.deepEqual(result, { status: 5, stdout: "get,k\n", stderr: "" });
 });
 
 test("a package on an unsupported Node prints one error line and exits with code 2", () => {
-  for (const version of ["22.11.0", "20.19.0", "12.0.0"]) {
+  for (const version of ["25.9.0", "22.12.0", "20.19.0", "12.0.0"]) {
     const { status, stdout, stderr } = quorate(createLayout({ "dist/cli/main.js": compiled }), [], version);
     assert.deepEqual({ status, stdout }, { status: 2, stdout: "" });
-    assert.equal(stderr, `quorate: Node ${version} is too old: install Node 22.12 or newer\n`);
+    assert.equal(stderr, `quorate: Node ${version} is too old: install Node 26 or newer\n`);
   }
 });
 
 test("a checkout without dependencies on an old Node tells the user to run npm ci", () => {
-  const { status, stderr } = quorate(createLayout({ "src/cli/main.ts": main }), [], "22.12.0");
+  const { status, stderr } = quorate(createLayout({ "src/cli/main.ts": main }), [], "25.9.0");
   assert.equal(status, 2);
-  assert.match(stderr, /^quorate: Node 22\.12\.0 cannot run the sources.* npm ci\n$/);
+  assert.match(stderr, /^quorate: Node 25\.9\.0 cannot run the sources.* npm ci\n$/);
 });
 
 test("a checkout on an old Node switches to the project's pinned Node", (t) => {

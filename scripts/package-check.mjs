@@ -28,7 +28,7 @@ import { ON_FIRST_CALL } from "./package/lazy-loading.mjs";
 import { entryBySpecifier, libraryEntries, manifest, requireTool, root } from "./package/project.mjs";
 import { compareWithDocs, measureSizes } from "./package/sizes.mjs";
 
-const NODE_VERSIONS = { unsupported: "20.20.2", oldest: `${manifest.engines.node.slice(2)}.0`, newest: "26.9.0" };
+const NODE_VERSIONS = { ancient: "20.20.2", previous: "25.9.0", oldest: `${manifest.engines.node.slice(2)}.0.0` };
 const USER_PACKAGES = [
   // The CommonJS version of Nest, which jest can load.
   "@nestjs/common@11.2.14",
@@ -193,7 +193,6 @@ test("only quorate/postgres loads the store on PostgreSQL", () => {
 for (const [version, path] of [
   [NODE_VERSIONS.oldest, nodeOf("oldest")],
   [process.versions.node, node],
-  [NODE_VERSIONS.newest, nodeOf("newest")],
 ]) {
   test(`Node ${version}: the library works`, () => assert.equal(app.run(path, ["main.mjs"]), "done"));
   test(`Node ${version}: the service dispatcher works with undici 6 and 7`, () =>
@@ -248,14 +247,17 @@ test("TypeScript: every entry point's declarations compile without the backends'
   app.run(node, [tsc, ..."--noEmit --strict --module nodenext --target es2022 --types node entries.mts".split(" ")]);
 });
 
-test("Node 20: the CLI and every entry point report the required Node version", () => {
-  const programs = SPECIFIERS.flatMap((name) => [`import("${name}")`, `require("${name}")`]);
-  for (const args of [[app.cli, "--version"], ...programs.map((program) => ["-e", program])]) {
-    const { status, stderr } = app.spawn(nodeOf("unsupported"), args);
-    assert.notEqual(status, 0);
-    assert.match(stderr, /quorate: Node 20\.\d+\.\d+ is too old: install Node 22\.12 or newer/);
-  }
-});
+for (const role of ["ancient", "previous"]) {
+  const version = NODE_VERSIONS[role];
+  test(`the CLI and every entry point refuse Node ${version}, and report the required version`, () => {
+    const programs = SPECIFIERS.flatMap((name) => [`import("${name}")`, `require("${name}")`]);
+    for (const args of [[app.cli, "--version"], ...programs.map((program) => ["-e", program])]) {
+      const { status, stderr } = app.spawn(nodeOf(role), args);
+      assert.notEqual(status, 0);
+      assert.ok(stderr.includes(`quorate: Node ${version} is too old: install Node 26 or newer`), stderr);
+    }
+  });
+}
 
 for (const [format, file, minify] of [
   ["esm", "main.mjs", false],

@@ -51,9 +51,9 @@ const PROTOBUF_JSON = ["from-json", "to-json"].map((name) =>
 
 /**
  * Code that rejects an old Node. It runs first in each entry file, client chunk and chunk of a built-in module. It
- * tests for features instead of the version number, because other runtimes report old Node versions.
+ * tests for a feature that is new in Node 26 instead of the version number, because other runtimes report old Node versions.
  */
-const NODE_CHECK = `if (globalThis.process?.versions?.node && !(Promise.withResolvers && process.getBuiltinModule))
+const NODE_CHECK = `if (globalThis.process?.versions?.node && !Map.prototype.getOrInsert)
 	throw new Error(\`quorate: Node \${process.versions.node} is too old: install Node ${manifest.engines.node.slice(2)} or newer\`);`;
 
 /**
@@ -101,7 +101,8 @@ async function compile(entries, plugins, output) {
     plugins: [lazyBuiltins(), ...plugins],
     preserveEntrySignatures: "allow-extension",
     checks: { pluginTimings: false },
-    transform: { target: "node22.12", define: { BUILT_VERSION: JSON.stringify(manifest.version) } },
+    // Compiles `using`. Browsers need that for quorate/core, and an old Node must parse a file to reach NODE_CHECK.
+    transform: { target: "es2024", define: { BUILT_VERSION: JSON.stringify(manifest.version) } },
     write: output.dir !== undefined,
     output: {
       keepNames: true,

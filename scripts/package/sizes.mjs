@@ -61,7 +61,7 @@ async function bundleSize(project, source, platform) {
     bundle: true,
     platform,
     format: "esm",
-    target: "node22",
+    target: "node26",
     minify: true,
     write: false,
     logLevel: "silent",

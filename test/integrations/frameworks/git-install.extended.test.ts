@@ -10,7 +10,7 @@ import { manifest, root } from "../../../scripts/package/project.mjs";
 import { installed, missingFor } from "./application.ts";
 
 /** The package check installs it beside the package. */
-const NODE_20 = join(installed, "..", "node-unsupported", "bin", "node");
+const NODE_20 = join(installed, "..", "node-ancient", "bin", "node");
 const skip = missingFor({ name: "Node 20", advice: "run npm run package:check", probe: [NODE_20, "--version"] });
 
 test("installing from a git URL with npm on Node 20 provides the library and the CLI", { skip }, (t) => {
