@@ -23,6 +23,6 @@ export async function buildGoProgram({ path, package: name }: GoProgram): Promis
   console.error(`building ${path}`);
   const args = ["build", "-C", join(path, ".."), "-buildvcs=false", "-o", path, name];
   await output("go", args, { timeoutMs: BUILD_TIMEOUT_MS }).catch((cause: unknown) => {
-    throw new Error(`${path} could not be built: check that Go 1.26 is installed`, { cause });
+    throw new Error(`${path} could not be built: check that Go 1.27 is installed`, { cause });
   });
 }

@@ -1,5 +1,5 @@
 # Build from the root of the checkout: docker build -f deploy/Dockerfile -t quorate:0.12.0 .
-ARG NODE_IMAGE=node:24.21.0-bookworm-slim
+ARG NODE_IMAGE=node:26.15.1-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
 USER node

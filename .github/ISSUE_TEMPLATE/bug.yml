@@ -23,7 +23,7 @@ body:
     id: platform
     attributes:
       label: Runtime and operating system
-      placeholder: Node 24 on Debian 12
+      placeholder: Node 26 on Debian 12
   - type: textarea
     id: problem
     attributes:

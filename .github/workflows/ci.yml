@@ -29,16 +29,16 @@ jobs:
         part: [1, 2, 3, 4]
     # The tests use Debian 12's servers. Those of GlusterFS and of full disks mount file systems.
     container:
-      image: golang:1.26-bookworm
+      image: golang:1.27-bookworm
       options: --init --privileged
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           # The compatibility tests check out the releases.
           fetch-depth: 0
           persist-credentials: false
       - run: git config --global --add safe.directory '*'
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
           node-version: 20
       - uses: mamba-org/setup-micromamba@v2
@@ -51,7 +51,7 @@ jobs:
           RUN: ${{ matrix.run }}
         run: |
           if [[ $RUN == gate ]]; then .ci/run --part "$PART"; else .ci/run "--$RUN" --minutes 170 --part "$PART"; fi
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         if: ${{ !cancelled() }}
         with:
           name: results-${{ matrix.run }}-${{ matrix.part }}
@@ -71,13 +71,13 @@ jobs:
       run:
         shell: bash
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           fetch-depth: 0
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 24.21.0
+          node-version: 26
       - name: Pack the package, and install it in a new project
         run: |
           mkdir "$RUNNER_TEMP/app"

@@ -18,23 +18,23 @@ jobs:
     runs-on: ubuntu-24.04
     timeout-minutes: 30
     steps:
-      - uses: actions/checkout@v4
+      - uses: actions/checkout@v7
         with:
           persist-credentials: false
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 24.21.0
+          node-version: 26
       - name: Check the version
         run: npm run release:check -- "$GITHUB_REF_NAME"
       - run: npm pack
       - name: Build the site
         run: npm run docs
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: package
           path: quorate-*.tgz
           if-no-files-found: error
-      - uses: actions/upload-artifact@v4
+      - uses: actions/upload-artifact@v7
         with:
           name: site
           path: tools/site/dist
@@ -49,13 +49,13 @@ jobs:
     permissions:
       id-token: write
     steps:
-      - uses: actions/download-artifact@v4
+      - uses: actions/download-artifact@v8
         with:
           name: package
       # Trusted publishing needs npm 11.5.1 or newer, which this Node includes.
-      - uses: actions/setup-node@v4
+      - uses: actions/setup-node@v7
         with:
-          node-version: 24.21.0
+          node-version: 26
           registry-url: https://registry.npmjs.org
       - name: Publish to npm
         env:

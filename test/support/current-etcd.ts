@@ -9,7 +9,7 @@ export const CURRENT_ETCD_PATH: string = fileURLToPath(new URL("../../tools/etcd
 
 export const CURRENT_ETCD: Program = {
   name: "etcd 3.7",
-  advice: "building it needs Go 1.26 and flock on PATH",
+  advice: "building it needs Go 1.27 and flock on PATH",
   install() {
     if (existsSync(CURRENT_ETCD_PATH)) return;
     console.error(`building ${CURRENT_ETCD_PATH}`);

@@ -77,13 +77,13 @@ export function fromGoScript(name: string, folder: string): Installable {
   return installable(name, "go", `'${folder.replaceAll("'", "'\\''")}/build.sh' "$DIR"`, contents);
 }
 
-/** A minimal root file system of a Debian release, in `<directory>/root.tar`. Unlike the others, this needs root. */
+/** A minimal root file system of a Debian release that can run Node, in `<directory>/root.tar`. Unlike the others, this needs root. */
 export function fromDebootstrap(name: string, release: string): Installable {
   // In its own mount namespace, an interrupted debootstrap leaves nothing mounted in the cache.
-  const script = `mkdir "$DIR"; cd "$DIR"; unshare --mount debootstrap --variant=minbase "$1" root
+  const script = `mkdir "$DIR"; cd "$DIR"; unshare --mount debootstrap --variant=minbase "$2" "$1" root
     tar -cf root.tar -C root --exclude='./dev/*' --exclude='./var/cache/apt/*' --exclude='./var/lib/apt/lists/*' .
     rm -r root`;
-  return installable(name, "debootstrap", script, [release]);
+  return installable(name, "debootstrap", script, [release, "--include=libatomic1"]);
 }
 
 function installable(name: string, tool: string, script: string, args: readonly string[]): Installable {

@@ -14,7 +14,7 @@ import { LONG_TIMEOUTS } from "./context.ts";
 import { KAFKA, KCAT } from "./server.ts";
 import { tour } from "./tour.ts";
 
-// Java 17 has no JAXB, and needs a newer ZooKeeper client than Kafka's own.
+// Java 25 has no JAXB, and needs a newer ZooKeeper client than Kafka's own.
 const OLDEST_KAFKA = fromMaven("Kafka 0.11", [
   "org.apache.kafka:kafka_2.12:0.11.0.3",
   "org.apache.zookeeper:zookeeper:3.5.10",

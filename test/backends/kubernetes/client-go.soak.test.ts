@@ -12,7 +12,7 @@ import { missing, output, type Program } from "../../support/programs.ts";
 import { CALL, connectTo, LEASES, through } from "./clients.ts";
 import { ApiServer, missingApiServer } from "./server.ts";
 
-const GO: Program = { name: "Go", advice: "install Go 1.26", probe: ["go", "version"] };
+const GO: Program = { name: "Go", advice: "install Go 1.27", probe: ["go", "version"] };
 const DURATION_MS = 15_000;
 
 const PRIMITIVES: Record<string, (q: KubernetesClient, name: string, options?: CallOptions) => Promise<HeldLock>> = {

@@ -8,7 +8,7 @@ import { fromPip } from "../../support/install.ts";
 import { missing } from "../../support/programs.ts";
 import { hasLength, next, open, type Setup } from "./setup.ts";
 
-const PIKA = fromPip("pika", ["pika==1.3.2"]);
+const PIKA = fromPip("pika", ["pika==1.5.2"]);
 
 export function pikaTests(setup: () => Setup): void {
   const skip = missing(PIKA);

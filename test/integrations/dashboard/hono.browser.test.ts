@@ -17,7 +17,7 @@ import { behindNginx } from "../http/api-proxy.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { post } from "./fixture.ts";
 
-const HONO = fromNpm("Hono", ["hono@5.0.8", "@hono/node-server@2.2.0"]);
+const HONO = fromNpm("Hono", ["hono@5.0.9", "@hono/node-server@2.2.0"]);
 const SNIPPET = codeOn("docs/operations/dashboard.md").find(({ source }) => source.text.includes('"hono"')).source.text;
 const ROOT = { user: { name: "root", password: "r" }, connectTimeoutMs: 60_000, timeoutMs: 60_000 };
 const ADMIN = { authorization: `Basic ${btoa("admin:letmein")}` };

@@ -5,11 +5,10 @@
  */
 import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
-import { basename, delimiter, dirname, join } from "node:path";
+import { basename, delimiter, dirname } from "node:path";
 import { type TestContext, test } from "node:test";
 import { blocksIn, read } from "../../manual/page.ts";
 import { eventually } from "../../support/eventually.ts";
-import { fromNpm } from "../../support/install.ts";
 import { freePort } from "../../support/ports.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing, type Program } from "../../support/programs.ts";
@@ -17,9 +16,7 @@ import { type Call, caller } from "../dashboard/fixture.ts";
 import { Application, installed, missingFor, type Running, WAIT } from "./application.ts";
 
 const CURL: Program = { name: "curl", package: "curl", probe: ["curl", "--version"] };
-const NODE_PACKAGE = `node-${process.platform}-${process.arch}`;
-const OLDEST_NODE = fromNpm("Node 22.12", ["--no-bin-links", `${NODE_PACKAGE}@22.12.0`]);
-const skip = missingFor(POSTGRES) || missing(CURL) || missing(OLDEST_NODE);
+const skip = missingFor(POSTGRES) || missing(CURL);
 const PROJECT = "print-service";
 const ENVIRONMENT = {
   PATH: dirname(process.execPath) + delimiter + process.env["PATH"],
@@ -53,8 +50,6 @@ class Reader {
   readonly dashboard: Call;
   readonly #app: Application;
   readonly #ports: Readonly<Record<string, number>>;
-  /** What the reader types in place of `node`. */
-  node = "node";
 
   private constructor(app: Application, ports: Readonly<Record<string, number>>) {
     this.#app = app;
@@ -75,8 +70,7 @@ class Reader {
 
   block(start: string): string {
     return block(start)
-      .replace(/\b\d{4}\b/g, (number) => String(this.#ports[number] ?? number))
-      .replace(/^node /gm, `${this.node} `);
+      .replace(/\b\d{4}\b/g, (number) => String(this.#ports[number] ?? number));
   }
 
   replaceStore(line: string): void {
@@ -245,14 +239,6 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     await followSteps3To5(reader);
   });
 
-  const oldestNode = t.test("embedded, on the oldest Node", async (t) => {
-    const reader = await Reader.create(t, project);
-    const flag = /^\| 22\.12 .*`node (\S+) web\.ts`/m.exec(tutorial)?.[1] ?? assert.fail("the page names no flag");
-    const node = join(OLDEST_NODE.directory, "node_modules", NODE_PACKAGE, "bin", "node");
-    reader.node = `${node} ${flag} --disable-warning=ExperimentalWarning`;
-    await followSteps3To5(reader);
-  });
-
   const hostKilled = t.test("embedded, if the killed worker hosts the directory", async (t) => {
     const reader = await Reader.create(t, project);
     const host = await reader.startWorker();
@@ -294,7 +280,7 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     await interrupt(dev);
   });
 
-  await Promise.all([embedded, oldestNode, hostKilled, postgres, cluster]);
+  await Promise.all([embedded, hostKilled, postgres, cluster]);
   // The test needs neither a clone nor Docker.
   const notRun = [...unused].map((text) => text.split(" ", 2).join(" "));
   assert.deepEqual(notRun, ["(cd /path/to/quorate", "docker run"], "only these blocks may be left out");

@@ -7,7 +7,7 @@ import { caller } from "../dashboard/fixture.ts";
 import { assertMounted } from "../dashboard/mounted.ts";
 import { Application, missingFor } from "./application.ts";
 
-const WEBPACK = fromNpm("webpack", ["webpack@5.114.4"]);
+const WEBPACK = fromNpm("webpack", ["webpack@5.114.6"]);
 
 const SERVER = `
 import { createServer } from "node:http";

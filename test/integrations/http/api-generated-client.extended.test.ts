@@ -14,7 +14,7 @@ import { documented } from "./api-proxy.ts";
 
 const generator = fromMavenJar("OpenAPI Generator", "org.openapitools:openapi-generator-cli:7.16.0");
 const python = fromPip("the generated client's packages", [
-  "pydantic==2.12.3",
+  "pydantic==2.14.4",
   "urllib3==2.5.0",
   "python-dateutil==2.9.0.post0",
 ]);

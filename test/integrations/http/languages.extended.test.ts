@@ -8,7 +8,7 @@ import { INSTALL_TIMEOUT_MS, missing, output } from "../../support/programs.ts";
 import { directory, listen, outage, q, secrets, serve } from "./handler-fixture.ts";
 import { EXAMPLES, PYTHON, service } from "./languages-fixture.ts";
 
-const GO = { name: "go", advice: "install Go 1.26", probe: ["go", "version"] };
+const GO = { name: "go", advice: "install Go 1.27", probe: ["go", "version"] };
 const API_TOKEN = "a-token-for-the-tests-of-the-examples";
 
 async function buildGo() {

@@ -23,14 +23,13 @@ export interface Runtime {
   /** Installs the runtime. Returns the reason to skip the tour, or false. */
   readonly missing?: () => string | false;
   /** `scratch` is a directory for the runtime's own files. */
-  readonly prepare: (scratch: string) => Launcher | Promise<Launcher>;
+  readonly prepare: (scratch: string) => Launcher;
 }
 
 export interface Launcher {
   /** The command that runs a script. */
   readonly command: readonly [string, ...string[]];
   readonly env?: NodeJS.ProcessEnv;
-  readonly close?: () => Promise<void>;
 }
 
 export function tour(title: string, runtime: Runtime): void {
@@ -44,13 +43,10 @@ export function tour(title: string, runtime: Runtime): void {
       // Home directories often have spaces and letters outside ASCII.
       project = join(scratch, "José 中");
       await createProject(project, resolve(installed));
-      launcher = await runtime.prepare(scratch);
+      launcher = runtime.prepare(scratch);
     });
 
-    after(async () => {
-      await launcher?.close?.();
-      await rm(scratch, { recursive: true, maxRetries: 10 });
-    });
+    after(() => rm(scratch, { recursive: true, maxRetries: 10 }));
 
     for (const file of readdirSync(join(import.meta.dirname, "app", "parts"))) {
       const part = basename(file, ".mjs");
@@ -75,7 +71,6 @@ function missingPackage(): string | false {
 async function runPart(part: string, project: string, { command, env }: Launcher): Promise<string> {
   const cwd = join(project, `in ${part}`);
   await mkdir(cwd);
-  // Node under Wine cannot write to a Unix pipe.
   const logFile = join(project, `${part}.log`);
   await using log = await open(logFile, "a");
   const inherited = Object.entries(process.env).filter(([name]) => !/^(QUORATE|ETCD|ETCDCTL|NODE_TEST)_/.test(name));

@@ -18,7 +18,7 @@ const PRIVILEGES: Program = {
 };
 const BUILDAH: Program = { name: "buildah", package: "buildah", probe: ["buildah", "--version"] };
 const DEBIAN = fromDebootstrap("Debian 12's root file system", "bookworm");
-const NPM = fromNpm("npm", ["npm@11.19.1"]);
+const NPM = fromNpm("npm", ["npm@11.21.3"]);
 const BUILD_LIMIT = { timeoutMs: 840_000 };
 
 /** Replaces `node:*-bookworm-slim`. */
