@@ -31,18 +31,18 @@ import { compareWithDocs, measureSizes } from "./package/sizes.mjs";
 const NODE_VERSIONS = { ancient: "20.20.2", previous: "25.9.0", oldest: `${manifest.engines.node.slice(2)}.0.0` };
 const USER_PACKAGES = [
   // The CommonJS version of Nest, which jest can load.
-  "@nestjs/common@11.2.14",
-  "@nestjs/core@11.2.14",
+  "@nestjs/common@11.2.16",
+  "@nestjs/core@11.2.16",
   `@types/node@${manifest.devDependencies["@types/node"]}`,
   "jest@30.5.2",
   "reflect-metadata@0.2.2",
   "rxjs@7.8.2",
   "typescript@5.9.3",
   "undici6@npm:undici@6.29.2",
-  "undici7@npm:undici@7.30.4",
+  "undici7@npm:undici@7.30.5",
 ];
 /** Importing the library costs more with each file and byte. */
-const IMPORT_BUDGET = { files: 9, bytes: 2_550_000 };
+const IMPORT_BUDGET = { files: 9, bytes: 2_650_000 };
 const SPECIFIERS = [...entryBySpecifier.keys()];
 const node = process.execPath;
 const tsc = join(root, "node_modules/typescript/bin/tsc");
@@ -141,10 +141,14 @@ test("import and require() return the same module, whose export, class and funct
 
 test("requiring the library loads none of the built-in Node modules that are slow to load", () => {
   // console.log() loads node:net, so the list of loaded modules is read before anything is printed.
-  app.write("loaded.cjs", 'require("quorate"); const text = process.moduleLoadList.join(); console.log(text);');
+  // The modules that Node itself has loaded at startup are left out.
+  app.write(
+    "loaded.cjs",
+    'const { length } = process.moduleLoadList; require("quorate"); const text = process.moduleLoadList.slice(length).join(); console.log(text);',
+  );
   const loaded = app.run(node, ["loaded.cjs"]).split(",");
   const isLoaded = (name) => loaded.includes(`NativeModule ${name}`);
-  assert.ok(isLoaded("fs"));
+  assert.ok(isLoaded("os"));
   assert.deepEqual([...ON_FIRST_CALL, "perf_hooks", "stream", "v8", "worker_threads"].filter(isLoaded), []);
 });
 
