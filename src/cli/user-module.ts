@@ -25,16 +25,9 @@ export async function exportsOf(file: string, expected: string): Promise<Exports
   try {
     module = (await import(url)) as Exports;
   } catch (error) {
-    const { code } = Object(error) as { readonly code?: string };
-    const hint =
-      code === "ERR_UNKNOWN_FILE_EXTENSION"
-        ? ": TypeScript requires Node 22.18 or later; upgrade, or compile it to JavaScript"
-        : "";
     const isSyntax = isError(error) && error.name === "SyntaxError";
     const location = isSyntax ? await (await import("./syntax-location.ts")).syntaxLocation(error, url) : null;
-    throw usageError(
-      `${file} cannot be loaded${hint} (${oneLine(error)})${location === null ? "" : ` at ${location}`}`,
-    );
+    throw usageError(`${file} cannot be loaded (${oneLine(error)})${location === null ? "" : ` at ${location}`}`);
   }
   // Compilers mark an ES module that they convert to CommonJS. Node ignores the mark, and nests its exports in `default`.
   const inner = Object(module["default"]) as Exports;

@@ -71,7 +71,7 @@ export function heapOptions(processes = 1): readonly string[] {
 
 /**
  * Re-executes this process with a suitable heap limit, if necessary. The limit is left unchanged if the user has set
- * one (in NODE_OPTIONS or a flag), or if `execve` is unavailable (Windows, Node before 22.15).
+ * one (in NODE_OPTIONS or a flag), or if `execve` is unavailable (Windows, Deno).
  *
  * @param launcher a wrapper command that executes Node; if given, the process is re-executed even if the limit is
  * unchanged
@@ -82,7 +82,7 @@ export function raiseHeapLimit(launcher: readonly string[] = []): void {
   const fits = cgroupMemoryLimit() > totalmem() && getHeapStatistics().heap_size_limit >= oldSpaceMib(totalmem()) * MIB;
   const options = hasExplicitLimit || fits ? [] : heapOptions();
   if (process.platform === "win32" || options.length + launcher.length === 0) return;
-  const node = [process.execPath, ...options, "--disable-warning=ExperimentalWarning", ...process.execArgv];
+  const node = [process.execPath, ...options, ...process.execArgv];
   const env = { ...MALLOC_DEFAULTS, ...process.env };
   process.execve?.(launcher[0] ?? process.execPath, [...launcher, ...node, ...process.argv.slice(1)], env);
 }

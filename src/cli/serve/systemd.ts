@@ -70,7 +70,7 @@ export async function notifyReady(logger: Logger): Promise<void> {
   const descriptor = handoff();
   const remedy =
     descriptor === null
-      ? `install perl or python3 and use Node 22.15 or newer${runtime() === "Node" ? "" : ` instead of ${runtime()}`}`
+      ? `install perl or python3${runtime() === "Node" ? "" : ` and use Node instead of ${runtime()}`}`
       : "check that the socket exists and that this user can write to it";
   try {
     if (descriptor === null || descriptor === "") {

@@ -23,7 +23,6 @@ const FLAGS: readonly string[] = [
  * global, so use it only in a process dedicated to the member.
  */
 export function compileSooner(): void {
-  // Node 22 has no Maglev compiler, and later versions may not know these flags.
-  const major = Number.parseInt(process.versions.node, 10);
-  if (runtime() === "Node" && major >= 24 && major <= 26) setFlagsFromString(FLAGS.join(" "));
+  // Later versions may not know these flags.
+  if (runtime() === "Node" && process.versions.node.startsWith("26.")) setFlagsFromString(FLAGS.join(" "));
 }

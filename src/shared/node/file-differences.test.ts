@@ -10,7 +10,6 @@ for (const platform of ["win32", "linux"]) {
     const isWindows = platform === "win32";
     const matches = (dev: bigint, ino = 1n) => isSameFile({ dev: 7n, ino: 1n }, { dev, ino });
     assert.deepEqual([matches(7n), matches(8n), matches(7n, 2n), matches(0n, 2n)], [true, false, false, false]);
-    assert.deepEqual([matches(0n), matches(2n ** 40n + 7n)], [isWindows, isWindows]);
     for (const code of ["EPERM", "EIO"]) {
       const error = Object.assign(new Error(code), { code });
       assert.throws(() => rethrowMarkingHeld(error), { code });

@@ -1,16 +1,10 @@
-/** How file calls on Windows differ from those on Unix. */
+/** The identity of a file, and how file errors on Windows differ from those on Unix. */
 import type { BigIntStats } from "node:fs";
 
 type FileId = Pick<BigIntStats, "dev" | "ino">;
 
-/**
- * Compares the results of `stat` and `fstat`. On recent Windows, libuv 1.49 and 1.50 (Node 22.12 to 22.16, 24.0 and 24.1)
- * report 32 bits of the volume's number for a descriptor, but 0 or all 64 bits for a path.
- */
 export function isSameFile(one: FileId, other: FileId): boolean {
-  if (one.ino !== other.ino) return false;
-  if (process.platform !== "win32") return one.dev === other.dev;
-  return one.dev === 0n || other.dev === 0n || BigInt.asUintN(32, one.dev ^ other.dev) === 0n;
+  return one.ino === other.ino && one.dev === other.dev;
 }
 
 /**

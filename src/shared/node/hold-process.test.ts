@@ -6,7 +6,7 @@ function run(source: string): { status: number | null; stdout: string } {
   const file = new URL("./hold-process.ts", import.meta.url).href;
   const program = `import { stayAlive } from ${JSON.stringify(file)};\n${source}`;
   const options = { input: program, encoding: "utf8", timeout: 20_000 } as const;
-  return spawnSync(process.execPath, ["--input-type=module", "--disable-warning=ExperimentalWarning"], options);
+  return spawnSync(process.execPath, ["--input-type=module"], options);
 }
 
 const soon = "new Promise((resolve) => setTimeout(resolve, 50).unref())";

@@ -38,13 +38,13 @@ export class Trust {
     return new Trust({});
   }
 
-  /** Trusts the operating system's CAs. Before Node 22.15, falls back to Node's bundled CAs. */
+  /** Trusts the operating system's CAs. */
   static system(): Trust {
-    return new Trust(typeof tls.getCACertificates === "function" ? { ca: tls.getCACertificates("system") } : {});
+    return new Trust({ ca: tls.getCACertificates("system") });
   }
 
   get anchors(): readonly X509Certificate[] {
-    this.#anchors ??= (this.options.ca ?? tls.getCACertificates?.() ?? tls.rootCertificates).flatMap((pem) => {
+    this.#anchors ??= (this.options.ca ?? tls.getCACertificates()).flatMap((pem) => {
       try {
         return new X509Certificate(pem);
       } catch {

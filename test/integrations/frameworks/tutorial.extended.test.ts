@@ -69,8 +69,7 @@ class Reader {
   }
 
   block(start: string): string {
-    return block(start)
-      .replace(/\b\d{4}\b/g, (number) => String(this.#ports[number] ?? number));
+    return block(start).replace(/\b\d{4}\b/g, (number) => String(this.#ports[number] ?? number));
   }
 
   replaceStore(line: string): void {

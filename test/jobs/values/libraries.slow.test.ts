@@ -4,7 +4,6 @@ import { test } from "node:test";
 import { PrismaClientKnownRequestError, Decimal as PrismaDecimal } from "@prisma/client-runtime-utils";
 import { Decimal } from "decimal.js";
 import { DateTime } from "luxon";
-import { Temporal } from "temporal-polyfill";
 import { checkWorkflow, exportHistory, replayWorkflow, testCluster } from "../../../src/simulator/testkit/index.ts";
 
 const classes = {

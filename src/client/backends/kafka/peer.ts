@@ -35,16 +35,9 @@ const REQUIRED: readonly (keyof Peer)[] = [
 ];
 
 export async function loadKafka(): Promise<Peer> {
-  checkNode(process.versions.node);
   const peer = await loadPeer<Peer>(PACKAGE);
   checkPeer(peer);
   return peer;
-}
-
-export function checkNode(version: string): void {
-  const [major = 0, minor = 0] = version.split(".").map(Number);
-  if (major > 24 || (major === 24 && minor >= 6) || (major === 22 && minor >= 22)) return;
-  throw failedPrecondition(`${PACKAGE} does not support Node.js ${version}: upgrade to 22.22, or to 24.6 or later`);
 }
 
 /**

@@ -1,5 +1,5 @@
 /** Tells which handler or `run()` callback a call comes from, to recognize code that waits for itself. */
-import { currentScope, IS_ASYNC_CONTEXT_CHEAP, runInScope } from "./async-scope.ts";
+import { currentScope, runInScope } from "./async-scope.ts";
 
 /** The handlers of one worker or processor. It has no reference to them, because timers and connections retain scopes. */
 export interface HandlerPool {
@@ -20,9 +20,8 @@ export interface CallerScope {
 
 const TOP_LEVEL: CallerScope = { isActive: true };
 
-/** Where async context is costly, only task handlers get a scope, from `runAsHandler`. */
 export function runInCallerScope<T>(scope: CallerScope, run: () => T): T {
-  return IS_ASYNC_CONTEXT_CHEAP ? runInScope({ ...currentScope(), caller: scope }, run) : run();
+  return runInScope({ ...currentScope(), caller: scope }, run);
 }
 
 /** Returns the caller's active scopes, innermost first. */

@@ -26,7 +26,7 @@ export function attemptSignal(
   };
 }
 
-/** The requests in flight of each signal. They share one listener, because Node 22.12 warns about more than ten. */
+/** The requests in flight of each signal. They share one listener, because Node walks a signal's listeners to add one. */
 const followers = new WeakMap<AbortSignal, Set<AbortController>>();
 
 function follow(parent: AbortSignal, controller: AbortController): () => void {

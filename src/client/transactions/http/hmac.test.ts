@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { digestOf, hmacKey } from "./hmac.ts";
 
-const RUNTIMES = { Node: "Node.js/24", Workers: "Cloudflare-Workers", Bun: "Bun/1.5.0", "React Native": undefined };
+const RUNTIMES = { Node: "Node.js/26", Workers: "Cloudflare-Workers", Bun: "Bun/1.5.0", "React Native": undefined };
 
 function runAs(t, userAgent: string | undefined): void {
   t.mock.getter(Navigator.prototype, "userAgent", () => userAgent);

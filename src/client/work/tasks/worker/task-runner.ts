@@ -4,7 +4,6 @@ import type { QuorateError } from "../../../../errors.ts";
 import { PendingMap } from "../../../../shared/collections/pending-map.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { OnLostRead } from "../../../codec/type-note.ts";
-import { ScopeUser } from "../../../context/guesses/async-scope.ts";
 import { inHandlerTime } from "../../../context/handler-time.ts";
 import { OperationContext } from "../../../context/operation-context.ts";
 import { snoozeDelayOf } from "../../../context/snooze.ts";
@@ -67,7 +66,6 @@ export class TaskRunner {
   readonly #unavailable: UnavailableRuns;
   readonly #resumer: Resumer;
   readonly #attemptParts: AttemptParts;
-  readonly asyncScope: ScopeUser;
   readonly cache: RunCache<Attempt<unknown>>;
   readonly #startTimes: StartTimes;
   readonly #idleHandlers: IdleHandlers;
@@ -89,8 +87,7 @@ export class TaskRunner {
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
     this.keyWaits = new KeyWaits(parts);
-    this.asyncScope = new ScopeUser(parts.typeContext.store.clock);
-    this.cache = new RunCache(parts.typeContext.store, this.asyncScope, pool);
+    this.cache = new RunCache(parts.typeContext.store, pool);
     this.#settler = settler;
     this.#prefetch = prefetch;
     this.#starts = starts;
@@ -233,10 +230,7 @@ export class TaskRunner {
       outage.end(run);
       this.#forget(attempt);
       cached?.onEvicted();
-      if (attempt !== null) {
-        this.cache.onReleased(attempt);
-        this.asyncScope.release();
-      }
+      if (attempt !== null) this.cache.onReleased(attempt);
       onHandled();
       if (task.batchState !== "split" && !isCleanupDenied) this.#resumer.onReleased(id);
     }
@@ -282,7 +276,6 @@ export class TaskRunner {
     cached?.continueUnder(task, onRefusal);
     const attempt = cached ?? new Attempt<unknown>(this.#attemptParts, task, handler, checkpoint, onRefusal);
     if (task.slot !== undefined) task.slot.user = attempt;
-    this.asyncScope.retain();
     this.#running.set(id, attempt);
     this.#idleHandlers.watch();
     // It may have arrived after the steps were loaded.

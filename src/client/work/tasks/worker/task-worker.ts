@@ -179,7 +179,6 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     );
     const running = this.#loops.ended.then(() => batchSettlements.finish());
     parts.consumer.onStopped(async () => {
-      this.#runner.asyncScope.close();
       this.#outage.close();
       this.#hasStopped = true;
       this.#checkPause();

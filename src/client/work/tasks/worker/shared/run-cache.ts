@@ -7,7 +7,6 @@
  */
 import type { Scheduled } from "../../../../../environment.ts";
 import type { Store } from "../../../../connection/store.ts";
-import type { ScopeUser } from "../../../../context/guesses/async-scope.ts";
 import { needsMailbox, type Suspension } from "../../format/task/record.ts";
 
 export interface RunCacheLimits {
@@ -61,7 +60,6 @@ interface Entry<Run> {
 
 export class RunCache<Run extends CacheableRun> {
   readonly #store: Store;
-  readonly #asyncScope: Pick<ScopeUser, "retain" | "release">;
   readonly #pool: { readonly concurrency: number };
   readonly #limits: RunCacheLimits;
   /** By task ID, in the order of their suspensions. */
@@ -70,10 +68,9 @@ export class RunCache<Run extends CacheableRun> {
   #bytes = 0;
   #isClosed = false;
 
-  constructor(store: Store, asyncScope: Pick<ScopeUser, "retain" | "release">, pool: { readonly concurrency: number }) {
+  constructor(store: Store, pool: { readonly concurrency: number }) {
     this.#store = store;
     this.#pool = pool;
-    this.#asyncScope = asyncScope;
     this.#limits = limitsByStore.get(store) ?? DEFAULT_LIMITS;
   }
 
@@ -124,7 +121,6 @@ export class RunCache<Run extends CacheableRun> {
     const timer = clock.after(leftMs, () => this.evict(run.id));
     this.#entries.set(run.id, { run, bytes, timer, isReleased: false });
     this.#bytes += bytes;
-    this.#asyncScope.retain();
     return true;
   }
 
@@ -153,7 +149,6 @@ export class RunCache<Run extends CacheableRun> {
     entry.timer.cancel();
     this.#entries.delete(run.id);
     this.#bytes -= entry.bytes;
-    this.#asyncScope.release();
   }
 
   evict(id: string): void {
