@@ -23,3 +23,25 @@ test("any thrown value gets a non-empty description of bounded length", () => {
   assert.equal(long.length, 4_096);
   assert.ok(long.startsWith("Error: xxx") && long.endsWith("x…"));
 });
+
+test("the JSON of a thrown object lacks its requests and credentials, and keeps the rest", () => {
+  const kept = { status: 401, url: "https://a.test/?page=2", token: null, data: { errors: [{ field: "password" }] } };
+  assert.equal(reasonOf(kept), JSON.stringify(kept));
+  for (const part of [
+    { config: { data: "hidden" } },
+    { list: [{ password: "hidden" }] },
+    { headers: { "x-session": "hidden", "set-cookie": ["hidden"] } },
+    { rawHeaders: ["Authorization", "hidden"] },
+    { url: "postgres://ann:hidden@db/app" },
+    { urls: ["https://a.test/?api_key=hidden"] },
+    { command: { name: "auth", args: ["hidden"] } },
+    { response: { toJSON: () => ({ req: { data: "hidden" } }) } },
+  ]) {
+    assert.match(reasonOf({ status: 401, ...part }), /^\{"status":401,.*\[withheld\]/);
+    assert.doesNotMatch(reasonOf(part), /hidden/);
+  }
+  assert.equal(reasonOf({ headers: { "retry-after": "3" } }), '{"headers":{"retry-after":"3"}}');
+  const response = { _header: "Authorization: hidden", socket: {} };
+  response.socket = { response };
+  assert.doesNotMatch(reasonOf(response), /hidden/);
+});

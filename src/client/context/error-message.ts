@@ -1,4 +1,5 @@
 import { innerErrorsOf, isError } from "../../errors.ts";
+import { withholdCredentials } from "../../shared/arguments/error-filters.ts";
 
 /**
  * The maximum length of an error description, in characters. It is short enough for the description to be stored in the
@@ -30,7 +31,8 @@ function stringify(thrown: unknown): string {
     // Objects other than errors are shown as JSON, because `String` usually returns "[object Object]" for them.
     if (typeof thrown !== "object" || thrown === null || isError(thrown)) return String(thrown);
     const json: string | undefined = JSON.stringify(thrown);
-    return json ?? "";
+    // A replacer in the first pass would cut the cycles of a client's objects, and so print what they reference.
+    return json === undefined ? "" : JSON.stringify(JSON.parse(json), withholdCredentials);
   } catch {
     return placeholder(thrown);
   }

@@ -16,6 +16,7 @@ const SUSPECT_HEADER = /auth(?!enticate)|session|token|jwt|[cx]srf|key$/i;
 const ECHOED_CREDENTIAL = /^(Token-\d+|AWSAccessKeyId|SignatureProvided|CanonicalRequest(Bytes)?)$/;
 const URL_WITH_PASSWORD = /^[a-z][\w+.-]*:\/\/[^/@:]*:[^/@]*@/i;
 const API_KEY_PARAMETER = /^((api[-_]?)?key|access_token|password)$/i;
+const WITHHELD = "[withheld]";
 
 /** Whether no copy has a field of this name, because it may hold credentials. */
 export function isWithheld(name: string): boolean {
@@ -71,4 +72,15 @@ export function hasCredential(name: string, json: unknown): boolean {
   const isSuspect = ([key, field]: [string, unknown]): boolean =>
     field !== null && (CREDENTIAL.test(key) || hasCredential(key, field));
   return isCredentialList(name, json) || Object.entries(json).some(isSuspect);
+}
+
+/** A replacer for `JSON.stringify` that hides the requests and credentials in JSON data. */
+export function withholdCredentials(name: string, json: unknown): unknown {
+  if (json === null) return null;
+  if (isWithheld(name)) return WITHHELD;
+  if (typeof json === "string") return holdsCredential(name, json, true) ? WITHHELD : json;
+  if (typeof json !== "object") return json;
+  if (isCredentialList(name, json)) return WITHHELD;
+  if (!isHeaders(name) || Array.isArray(json)) return json;
+  return Object.fromEntries(Object.entries(json).map(([key, value]) => [key, keepsHeader(key) ? value : WITHHELD]));
 }
