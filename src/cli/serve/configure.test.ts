@@ -169,7 +169,7 @@ test("required certificates are refused only if every URL is plain and one is no
     }
     assert.equal(await problems("http://10.0.0.1:1", `${files} ${prefix}client-cert-auth=false`), "");
   }
-  const tls = "--cert-file c --key-file k --client-cert-auth --listen-client-urls";
+  const tls = "--cert-file c --key-file k --client-cert-auth --trusted-ca-file ca --listen-client-urls";
   assertAccepted(await read(`${tls} https://10.0.0.1:1 --listen-metrics-urls http://10.0.0.1:2`), {});
   assert.equal((await read(`${tls} http://10.0.0.1:1 --listen-metrics-urls https://10.0.0.1:2`)).problems.length, 1);
 });
@@ -209,6 +209,12 @@ test("--check refuses the files that a start refuses, and a name that peers refu
       `${clients} --auto-tls --listen-peer-urls https://127.0.0.1:2 --peer-auto-tls`,
       /^0 .*peers are not authenticated/,
     ],
+    ...["--client-cert-auth", "--client-crl-file crl", "--client-cert-allowed-hostname a"].flatMap((check) => [
+      [`${clients} ${pair("", "member-n")} ${check}`, /^2 .*without a CA: set --trusted-ca-file/] as const,
+      [`${clients} --auto-tls --trusted-ca-file c/ca.crt ${check}`, /^2 .*--auto-tls has no CA/] as const,
+    ]),
+    [`${clients} ${pair("", "member-n")} --client-cert-auth --trusted-ca-file c/ca.crt`, /^0 the settings/],
+    [`${clients} --auto-tls --client-cert-auth=false`, /^0 the settings/],
     ...["--peer-client-cert-auth", "--peer-cert-allowed-cn a", "--peer-cert-allowed-hostname a"].flatMap((check) => [
       [
         `--listen-peer-urls https://127.0.0.1:2 ${pair("peer-", "member-n")} ${check}`,

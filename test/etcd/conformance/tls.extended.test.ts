@@ -321,9 +321,11 @@ for (const name of ["etcd", "quorate"]) {
       session.destroy();
     });
 
-    test("--client-cert-auth without a CA file rejects certificates from a private CA", async (t) => {
+    test("--client-cert-auth without a CA file rejects certificates from a private CA (Quorate refuses to start)", async (t) => {
       const url = await freeTlsUrl();
-      await serve(t, url, await freeUrl(), { ...CLIENT_TLS, "client-cert-auth": "true" });
+      const starting = serve(t, url, await freeUrl(), { ...CLIENT_TLS, "client-cert-auth": "true" });
+      if (isQuorate) return await assert.rejects(starting, /without a CA: set --trusted-ca-file/);
+      await starting;
       for (const client of [{}, own]) assert.equal(await responds(`${url}/version`, { ca, ...client }), false);
     });
 

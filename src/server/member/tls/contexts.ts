@@ -11,9 +11,9 @@ import { isTlsUrl, readAddress, socketHostName } from "../../../shared/wire/urls
 import type { MemberOptions } from "../member-options.ts";
 import { protocolProblems, protocolSettings, protocolWarnings } from "./protocol.ts";
 import {
+  certificateCheckProblems,
   clientSettings,
   pairProblems,
-  peerCheckProblems,
   peerSettings,
   plainUrlProblems,
   settingsProblems,
@@ -43,7 +43,8 @@ export function tlsProblems(options: Partial<MemberOptions>): string[] {
     ...settingsProblems(peer),
     ...plainUrlProblems(client, [...(options.listenClientUrls ?? []), ...(options.listenClientHttpUrls ?? [])]),
     ...plainUrlProblems(peer, peer.listenUrls),
-    ...peerCheckProblems(peer),
+    ...certificateCheckProblems(client),
+    ...certificateCheckProblems(peer),
     ...protocolProblems(options),
   ];
   if (peer.certFile !== undefined) {

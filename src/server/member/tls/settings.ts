@@ -88,18 +88,19 @@ export function plainUrlProblems(settings: TlsSettings, urls: readonly string[])
   ];
 }
 
-/** Without a CA, a peer check is either skipped, or passed by a certificate of any public CA. Local plain URLs only cause a warning. */
-export function peerCheckProblems(peer: TlsSettings): string[] {
-  const { listenUrls, isAuto, trustedCaFile } = peer;
-  const checks = verificationFlags(peer).join(", ");
+/** Without a CA, a check is either skipped, or passed by a certificate of any public CA. Local plain URLs only cause a warning. */
+export function certificateCheckProblems(settings: TlsSettings): string[] {
+  const { side, listenUrls, isAuto, trustedCaFile } = settings;
+  const prefix = flagPrefix(settings);
+  const checks = verificationFlags(settings).join(", ");
   if (checks === "" || listenUrls.every((url) => isLocalUrl(url) && !isTlsUrl(url))) return [];
   if (isAuto) {
     return [
-      `--peer-auto-tls has no CA, so peers cannot be checked with ${checks}: use certificates from quorate certs, or remove ${checks}`,
+      `${prefix}auto-tls has no CA, so ${side}s cannot be checked with ${checks}: use certificates from quorate certs, or remove ${checks}`,
     ];
   }
   if (trustedCaFile !== undefined) return [];
-  return [`peers cannot be checked with ${checks} without a CA: set --peer-trusted-ca-file, or remove ${checks}`];
+  return [`${side}s cannot be checked with ${checks} without a CA: set ${prefix}trusted-ca-file, or remove ${checks}`];
 }
 
 export function pairProblems(prefix: string, certFile: string | undefined, keyFile: string | undefined): string[] {
@@ -124,14 +125,11 @@ export function settingsWarnings(settings: TlsSettings): string[] {
   }
   if (plain.length === listenUrls.length) return warnings;
   if (autoTls && !isAuto) warnings.push(`ignoring ${prefix}auto-tls because ${prefix}cert-file is set`);
-  if (isAuto || (trustedCaFile === undefined && !clientCertAuth)) {
+  if (trustedCaFile === undefined) {
     const remedy = isAuto ? `replace ${prefix}auto-tls with certificates from quorate certs` : `set ${caFlag}`;
-    if (checks) warnings.push(`ignoring ${checks} because ${side}s are not asked for a certificate: ${remedy}`);
     if (side === "peer") {
       warnings.push(`peers are not authenticated, so access to the peer port allows writing to the log: ${remedy}`);
     }
-  } else if (trustedCaFile === undefined) {
-    warnings.push(`${prefix}client-cert-auth accepts certificates from every CA that the system trusts: set ${caFlag}`);
   } else if (clientCertAuth === false) {
     warnings.push(`${side}s need a certificate although ${prefix}client-cert-auth is false, because ${caFlag} is set`);
   }
