@@ -138,7 +138,8 @@ export function notFound(name: string): QuorateError {
   return new QuorateError(
     "TRANSACTION_NOT_FOUND",
     GrpcStatus.notFound,
-    `there is no record of ${name}: it was aborted, or its audit record has expired`,
+    `there is no record of ${name}, so its outcome is not known: it may be undecided, or have ended without a retained audit record. ` +
+      "If a database lists it as prepared, start a process that registers that participant with q.transactions.use()",
   );
 }
 

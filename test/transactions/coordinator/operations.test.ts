@@ -118,6 +118,30 @@ for (const outcome of ["committed", "aborted"] as const) {
   });
 }
 
+test("show() does not call a transaction aborted that has no record yet, and can still commit", async () => {
+  const world = new TransactionWorld();
+  const [one, operator] = [world.startProcess(), world.startProcess()];
+  const prepare = world.stock.prepare.bind(world.stock);
+  world.stock.prepare = (name) => {
+    one.process.pause();
+    return prepare(name);
+  };
+  const run = one.q.transaction(async (tx) => {
+    await tx.on(one.orders).set("1", "placed");
+    await tx.on(one.stock).set("1", "taken");
+  });
+  await world.advance(500);
+  const [name = ""] = world.stock.inDoubt;
+  await assert.rejects(world.runUntil(operator.q.transactions.show(name)), {
+    code: "TRANSACTION_NOT_FOUND",
+    message: /^(?!.*abort).*may be undecided/,
+  });
+  one.process.resume();
+  await world.runUntil(run);
+  await world.advance(2_000);
+  assert.equal((await world.runUntil(operator.q.transactions.show(name))).state, "committed");
+});
+
 test("an operator cannot commit a transaction after recovery has presumed abort", async () => {
   const { world, name, operator } = await leaveInDoubt(false);
   operator.q.transactions.use(operator.stock);
