@@ -95,6 +95,34 @@ test("the failed members of a cancelled parent are not retried", async () => {
   assert.deepEqual(await countsOf(task), counts({ done: 1, failed: 1 }));
 });
 
+for (const kind of ["member", "spawned child"]) {
+  for (const isCancelled of [true, false]) {
+    test(`a ${kind} ${isCancelled ? "is cancelled if its parent is" : "runs if its parent is not"} cancelled during retryFailed()`, async () => {
+      const parent = async (input, task, rows, { row }) => {
+        if (kind === "member") await importRows(input, task, rows);
+        else for (const at of [0, 1, 2]) await task.spawn(`row ${at}`, row, at);
+        await task.receive("never");
+      };
+      const { run, world, connect, startParent, startRows, submit, broken, started, row } = setUp(parent);
+      for (const at of [0, 1, 2]) broken.add(at);
+      startParent();
+      const { worker } = startRows();
+      const task = await submit({ size: 3 });
+      await run(worker.drain());
+      broken.clear();
+      const retrying = connect();
+      let cancelling: Promise<unknown> | undefined;
+      // The retry has found the parent unfinished, and writes only after the cancellation.
+      if (isCancelled) onWrite(retrying.store, () => (cancelling ??= task.cancel()));
+      assert.equal(await run(retrying.row.retryFailed()), 3);
+      startRows();
+      await world.advance(5_000);
+      assert.equal(started.length, isCancelled ? 3 : 6);
+      assert.equal(await run(row.count({ state: isCancelled ? "cancelled" : "done" })), 3);
+    });
+  }
+}
+
 test("members outlast a parent that returns, until it is cancelled with all descendants", async () => {
   const parent = (_, task, rows) => rows.add("page", () => itemsOf(0, 3, { delayMs: 60_000 }));
   const { run, world, startParent, startRows, submit, countsOf } = setUp(parent);

@@ -272,11 +272,17 @@ export async function retryFailed(
   const readSelected = (ids: readonly string[]): Promise<FailedTask[]> =>
     readFailedTasks(typeContext, ids, async (task) => only(task) && (await matcher.confirm(task)) !== null, ctx);
   using abandoned = new AbandonedChildren(typeContext, say);
-  const retry = async (task: FailedTask): Promise<boolean> => {
+  const retryOne = async (task: FailedTask): Promise<boolean> => {
     if (!includeAbandoned && (await abandoned.skips(task, ctx))) return false;
     return await resubmit(typeContext, task, call, ctx, { keepSteps }).catch((error: unknown) =>
       warnIfRefused(typeContext, error, say),
     );
+  };
+  const retry = async (tasks: readonly FailedTask[]): Promise<number> => {
+    const results = await Promise.all(tasks.map(retryOne));
+    const reopened = tasks.filter((_, at) => results[at]);
+    if (!includeAbandoned) await abandoned.cancelOrphans(reopened, ctx);
+    return reopened.length;
   };
   const dependents = new Set<string>();
   let [examined, retried] = [0, 0];
@@ -288,9 +294,9 @@ export async function retryFailed(
         if (task.history.after?.some(({ type }) => type === typeContext.type)) dependents.add(task.id);
         else if (isSmall(task)) small.push(task);
         // Tasks with large inputs or steps are resubmitted one at a time, to bound memory use.
-        else if (await retry(task)) retried++;
+        else retried += await retry([task]);
       }
-      retried += await countTrue(small.map(retry));
+      retried += await retry(small);
     }
     examined += page.examined;
     onProgress?.({ examined, matched: retried });
@@ -304,7 +310,7 @@ export async function retryFailed(
     for (const dependency of task.history.after ?? []) {
       if (dependency.type === typeContext.type) await retryInOrder(dependency.id);
     }
-    if (retried < limit && (await retry(task))) retried++;
+    if (retried < limit) retried += await retry([task]);
     onProgress?.({ examined, matched: retried });
   };
   for (const id of dependents) await retryInOrder(id);
@@ -313,8 +319,4 @@ export async function retryFailed(
 
 function isSmall({ history }: FailedTask): boolean {
   return (history.chunks?.count ?? 0) <= 1 && (history.stepBytes ?? 0) <= SMALL_BYTES;
-}
-
-async function countTrue(calls: readonly Promise<boolean>[]): Promise<number> {
-  return (await Promise.all(calls)).filter(Boolean).length;
 }

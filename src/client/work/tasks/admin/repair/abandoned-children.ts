@@ -2,14 +2,17 @@
 import { logOf } from "../../../../../shared/arguments/warning.ts";
 import { hasCode, type OperationContext } from "../../../../context/operation-context.ts";
 import { readKeys } from "../../../../kv/multi-read.ts";
+import { batchesOf } from "../../../storage/bulk.ts";
 import type { Wording } from "../../format/advice.ts";
 import { keysOf } from "../../format/child-outcome.ts";
 import { decodeItem, PATHS, type Step } from "../../format/steps/step-format.ts";
 import { cancels, decodeHistory, decodeRecord } from "../../format/task/format.ts";
 import { decodeHead, memberOf } from "../../format/task/group-format.ts";
 import type { History } from "../../format/task/record.ts";
+import { TASKS_PER_CHANGE } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { wordingOf } from "../changes/client-wording.ts";
+import { cancelAllWithDescendants } from "./cancel-descendants.ts";
 import type { FailedTask } from "./failed-task.ts";
 
 /** The skipped children of one call. They are reported together when it ends. */
@@ -33,6 +36,35 @@ export class AbandonedChildren implements Disposable {
     this.#count += 1;
     this.#first ??= { id, reason };
     return true;
+  }
+
+  /**
+   * Cancels the retried children whose parent was cancelled since `skips`. That cancellation may have found them still
+   * failed. It changes the parent before it looks for children, so it sees the retry, or this call sees it.
+   */
+  async cancelOrphans(retried: readonly FailedTask[], ctx: OperationContext): Promise<void> {
+    const typeContext = this.#typeContext;
+    const families = Map.groupBy(
+      retried.filter(({ history }) => history.isCancelled !== true),
+      ({ id, history: { parent } }) => (parent ? keysOf(parent).record(parent.id) : memberOf(id)?.group),
+    );
+    families.delete(undefined);
+    const orphansIn = async (family: readonly FailedTask[]): Promise<string[]> => {
+      const [first] = family;
+      // Only a cancellation abandons a spawned child.
+      const reason = first && (await whyAbandoned(typeContext, first.id, { ...first.history, isSpawned: true }, ctx));
+      return reason ? family.map(({ id }) => id) : [];
+    };
+    const orphans = (await Promise.all(families.values().map(orphansIn))).flat();
+    for (const batch of batchesOf(orphans, TASKS_PER_CHANGE)) {
+      await cancelAllWithDescendants(
+        typeContext,
+        batch,
+        () => true,
+        ctx,
+        async (task) => task,
+      );
+    }
   }
 
   [Symbol.dispose](): void {
