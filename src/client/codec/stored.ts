@@ -125,7 +125,14 @@ export type StoredParts<T> = T extends StoredLeaf
     : T extends StoredOmitted | { toJSON(key: never): unknown }
       ? StoredOmitted
       : T extends readonly (infer Element)[]
-        ? StoredPartsIf<T, keyof unknown[] | `${number}` | StoredBrandKey, Element>
+        ? StoredPartsIf<
+            T,
+            keyof unknown[] | `${number}` | StoredBrandKey,
+            // In a tuple, `any` absorbs the other elements.
+            unknown extends Element
+              ? { [Index in keyof T]: unknown extends T[Index] ? never : T[Index] }[number]
+              : Element
+          >
         : T extends ReadonlyMap<infer Key, infer Value>
           ? StoredPartsIf<T, keyof Map<Key, Value>, Key> | StoredPartsIf<T, keyof Map<Key, Value>, Value>
           : T extends ReadonlySet<infer Member>

@@ -51,12 +51,17 @@ keeps<void>(true);
 keeps<never>(true);
 type Any = ReturnType<typeof JSON.parse>;
 keeps<Any>(true);
+keeps<[Any, Date, ...unknown[]]>(true);
+keeps<Any[] & { readonly __brand: "Rows" }>(true);
 keeps<{ body: Any; rows: Any[]; byName: Record<string, Any> }>(true);
 
 // An instance is its JSON, wherever it is.
 becomes<Money, string>(true);
 becomes<Money | null, string | null>(true);
 becomes<Money[], string[]>(true);
+becomes<[Any, Money], [Any, string]>(true);
+becomes<{ pair: readonly [unknown, Money?] }, { pair: readonly [unknown, string?] }>(true);
+becomes<[Money, ...unknown[]], [string, ...unknown[]]>(true);
 becomes<readonly Money[], readonly string[]>(true);
 becomes<readonly [Money, Date], readonly [string, Date]>(true);
 becomes<[Money, ...Money[]], [string, ...string[]]>(true);
