@@ -35,7 +35,7 @@ const OPERATIONS: readonly Operation[] = [
     operation: "retry",
     verb: "Retry",
     done: "Retried",
-    note: "They keep their finished steps.",
+    note: "They keep their finished steps. A child is skipped if its parent has moved on.",
     appliesTo: (stage) => stage === "failed",
   },
   {

@@ -10,8 +10,11 @@ import { batchesOf } from "../../client/work/storage/bulk.ts";
 import { removal } from "../../client/work/tasks/admin/changes/remove.ts";
 import { checkFilter, FILTER, isUnfinished } from "../../client/work/tasks/admin/listing/filter.ts";
 import { Matcher } from "../../client/work/tasks/admin/listing/match.ts";
+import { AbandonedChildren } from "../../client/work/tasks/admin/repair/abandoned-children.ts";
 import { withAncestorOfType } from "../../client/work/tasks/admin/repair/cancel-order.ts";
+import { type FailedTask, readFailedTasks } from "../../client/work/tasks/admin/repair/failed-task.ts";
 import { warnIfRefused } from "../../client/work/tasks/admin/repair/retried-children.ts";
+import { resubmit } from "../../client/work/tasks/admin/repair/retry.ts";
 import { BulkCancellation } from "../../client/work/tasks/bulk-cancel.ts";
 import type { StoredTask } from "../../client/work/tasks/format/stage.ts";
 import { decodeRecord } from "../../client/work/tasks/format/task/format.ts";
@@ -141,11 +144,24 @@ export const changeMatchingTasks: Action<
       await removeErrorTexts(typeContext, ctx);
       return (await changeTasks(typeContext, ids, remove, ctx)).changed;
     }
-    const options = operation === "retry" ? { ...call, keepSteps } : call;
+    if (operation === "retry") {
+      using abandoned = new AbandonedChildren(typeContext, AS_BUTTONS);
+      const retried: FailedTask[] = [];
+      const isConfirmed = async (task: StoredTask): Promise<boolean> => (await confirm(task)) !== null;
+      for (const task of await readFailedTasks(typeContext, ids, isConfirmed, ctx)) {
+        if (await abandoned.skips(task, ctx)) continue;
+        const isRetried = await resubmit(typeContext, task, call, ctx, { keepSteps }).catch((error: unknown) =>
+          warnIfRefused(typeContext, error, AS_BUTTONS),
+        );
+        if (isRetried) retried.push(task);
+      }
+      await abandoned.cancelOrphans(retried, ctx);
+      return retried.length;
+    }
     let changed = 0;
     for (const task of await readTasks(typeContext, ids, false, ctx)) {
       try {
-        if ((await confirm(task)) && (await tasks.handle(task.id)[operation](options))) changed++;
+        if ((await confirm(task)) && (await tasks.handle(task.id).wake(call))) changed++;
       } catch (error) {
         if (!hasCode(error, "TASK_UNKNOWN")) warnIfRefused(typeContext, error, AS_BUTTONS);
       }

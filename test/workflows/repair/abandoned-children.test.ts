@@ -1,6 +1,7 @@
 /** `retryFailed()` runs a failed child only while that is of use to its parent. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { changeMatchingTasks, findTasks } from "../../../src/dashboard/routes/task-matches.ts";
 import { never, setUpHandler } from "../handler-fixture.ts";
 
 const ignore = () => undefined;
@@ -93,6 +94,19 @@ test("skipped children share one warning, do not count toward the limit, and tak
   const [, id] = /3 failed children were not retried.*For the task (\S+),.*includeAbandoned/.exec(warnings().at(-1));
   await run(charge.handle(id).retry());
   assert.equal(await run(charge.handle(id).result()), 2);
+});
+
+test("the dashboard's retry of counted tasks skips the same children", async () => {
+  const { q, run, world, charge, state, warnings } = await scene((task, child) =>
+    Promise.allSettled([called(task, child), called(task, child), spawned(task, child)]),
+  );
+  const context = { q, call: { signal: new AbortController().signal, timeoutMs: 60_000 } };
+  const { type } = charge.childType.typeContext;
+  const { tasks } = await run(findTasks.run({ type }, context));
+  const retried = await run(changeMatchingTasks.run({ type, tasks, operation: "retry" }, context));
+  await world.advance(2_000);
+  assert.deepEqual([tasks.length, retried, state.charges], [3, 1, 1]);
+  assert.match(warnings().at(-1), /2 failed children were not retried/);
 });
 
 test("the failed cleanup of a cancelled parent's child is retried", async () => {
