@@ -55,7 +55,7 @@ export class AbandonedChildren implements Disposable {
       const reason = first && (await whyAbandoned(typeContext, first.id, { ...first.history, isSpawned: true }, ctx));
       return reason ? family.map(({ id }) => id) : [];
     };
-    const orphans = (await Promise.all(families.values().map(orphansIn))).flat();
+    const orphans = (await Promise.all(Array.from(families.values(), orphansIn))).flat();
     for (const batch of batchesOf(orphans, TASKS_PER_CHANGE)) {
       await cancelAllWithDescendants(
         typeContext,
