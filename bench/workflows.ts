@@ -23,7 +23,7 @@ import {
 } from "./workflows/plan.ts";
 
 /** Not in bench/package.json, because the server is large and no other benchmark needs it. */
-const RESTATE = ["@restatedev/restate-sdk@1.17.2", `@restatedev/restate-server-linux-${process.arch}@1.8.1`];
+const RESTATE = ["@restatedev/restate-sdk@1.18.4", `@restatedev/restate-server-linux-${process.arch}@1.8.1`];
 const NAMES = SUBJECTS.map(({ name }) => name).join(",");
 
 const { values } = parseArgs({

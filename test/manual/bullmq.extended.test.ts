@@ -11,7 +11,7 @@ import { fromNpm } from "../support/install.ts";
 import { missing } from "../support/programs.ts";
 import { codeOn } from "./page.ts";
 
-const BULLMQ = fromNpm("BullMQ", ["bullmq@6.9.0", "ioredis@6.0.0"]);
+const BULLMQ = fromNpm("BullMQ", ["bullmq@6.9.14", "ioredis@6.2.0"]);
 const DAY = 86_400_000;
 const { source } = codeOn("docs/migrating/bullmq.md").find((code) => code.source.text.includes("function moveJobs"));
 const { moveJobs } = await import(`data:text/javascript,${encodeURIComponent(source.text)}`);

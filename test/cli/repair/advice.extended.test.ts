@@ -159,7 +159,7 @@ test("a bulk retry advises a command for only the refused task", async () => {
   assert.equal((await second.status()).state, "failed");
 });
 
-test("advice names the child, and then its parent", async () => {
+test("advice names the child, after whose retry that of its parent works", async () => {
   const { type, service } = shop("child");
   const parent = member.q.tasks.define("parent", (_, task) => task.call("order", type, false), OPTIONS);
   parent.start().on("failed", () => undefined);
@@ -167,7 +167,7 @@ test("advice names the child, and then its parent", async () => {
   await assert.rejects(handle.result());
   service.isDown = false;
   await follow((await task("retry parent p")).stderr);
-  await follow(warnings.find((text) => text.includes("a child was retried")));
+  assert.equal((await task("retry parent p")).code, 0);
   await handle.result();
   assert.equal(service.calls.length, 3);
 });
