@@ -1,7 +1,7 @@
 // Pins DTM, which `npm run bench -- dtm` builds and runs unmodified.
 module quorate.test/dtm
 
-go 1.26.8
+go 1.27
 
 tool github.com/dtm-labs/dtm
 

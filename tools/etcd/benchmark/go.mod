@@ -2,7 +2,7 @@
 // so that building etcd for the tests does not download its dependencies.
 module quorate.test/etcd-benchmark
 
-go 1.26.8
+go 1.27
 
 tool go.etcd.io/etcd/v3/tools/benchmark
 
