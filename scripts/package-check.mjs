@@ -40,6 +40,7 @@ const USER_PACKAGES = [
   "typescript@5.9.3",
   "undici6@npm:undici@6.29.2",
   "undici7@npm:undici@7.30.5",
+  "undici8@npm:undici@8.14.1",
 ];
 /** Importing the library costs more with each file and byte. */
 const IMPORT_BUDGET = { files: 9, bytes: 2_650_000 };
@@ -199,7 +200,7 @@ for (const [version, path] of [
   [process.versions.node, node],
 ]) {
   test(`Node ${version}: the library works`, () => assert.equal(app.run(path, ["main.mjs"]), "done"));
-  test(`Node ${version}: the service dispatcher works with undici 6 and 7`, () =>
+  test(`Node ${version}: the service dispatcher works with undici 6, 7 and 8`, () =>
     assert.equal(app.run(path, ["dispatcher.mjs"]), "done"));
   test(`Node ${version}: the dashboard is served`, () => assert.equal(app.run(path, ["dashboard.mjs"]), "done"));
   test(`Node ${version}: several processes can share a data directory`, () =>

@@ -1,4 +1,4 @@
-// Tests `serviceDispatcher` with Node's fetch and with undici 6 and 7. It wraps Node's own undici, but an application
+// Tests `serviceDispatcher` with Node's fetch and with undici 6, 7 and 8. It wraps Node's own undici, but an application
 // may call it through another version.
 import assert from "node:assert/strict";
 import { once } from "node:events";
@@ -14,7 +14,7 @@ await q.services.register({ service: "shop", address: "127.0.0.1", port });
 const dispatcher = serviceDispatcher(q.services, { domain: "localhost" });
 for (const url of ["http://shop.localhost/cart", `http://127.0.0.1:${port}/cart`]) {
   assert.equal(await (await fetch(url, { dispatcher })).text(), "/cart");
-  for (const name of ["undici6", "undici7"]) {
+  for (const name of ["undici6", "undici7", "undici8"]) {
     const undici = await import(name);
     assert.equal(await (await undici.request(url, { dispatcher })).body.text(), "/cart", name);
     assert.equal(await (await undici.fetch(url, { dispatcher })).text(), "/cart", name);

@@ -33,6 +33,15 @@ test("values that JSON changes or loses arrive unchanged, alone and nested", () 
   }
 });
 
+test("Temporal's values keep their class and their content", () => {
+  const time = Temporal.ZonedDateTime.from("2030-01-31T20:30:00.000000001[America/New_York]");
+  for (const value of [time, time.toInstant(), time.toPlainDate(), time.toPlainTime(), Temporal.Duration.from("P1M")]) {
+    // They have no fields, so `deepEqual` would accept any two of a class.
+    const [arrived] = roundTrip([value]) as [object];
+    assert.deepEqual([arrived.constructor, JSON.stringify(arrived)], [value.constructor, JSON.stringify(value)]);
+  }
+});
+
 test("random values arrive unchanged", async () => {
   const options = { withDate: true, withBigInt: true, withMap: true, withSet: true, withTypedArray: true };
   const key = fc.string().filter((name) => name !== "__proto__");
