@@ -10,7 +10,12 @@ import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
 import { CLIENT, openFixture } from "./fixture.ts";
 import { releases } from "./releases.ts";
+import { INPUTS } from "./scenarios/failed-cleanups.ts";
 import { LARGE } from "./scenarios/large-steps.ts";
+import { VALUE } from "./scenarios/typed-values.ts";
+
+/** The view shows a date, bigint, map, set or bytes as JSON. */
+const SHOWN_VALUE = { at: "1970-01-01T00:00:00.001Z", cents: String(2n ** 70n), tags: [["a", ["NaN"]]], file: "AQ==" };
 
 test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, async (t) => {
   const server = await PostgresServer.start();
@@ -43,6 +48,19 @@ test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, asyn
           // The view omits an input over 1.3 MB from continueWith(), as its page says.
           assert.equal(row.input, null);
           row.input = LARGE;
+        }
+        if (row.type === "embedded-failed-cleanups") {
+          // It also omits the input of a task whose cleanup has failed.
+          assert.equal(row.input, null);
+          row.input = INPUTS[row.id];
+        }
+        if (row.type === "embedded-typed-values") {
+          const holding = (input) => ({
+            input,
+            result: row.id === "done" ? { input, step: input, doubled: 42 } : null,
+          });
+          assert.deepEqual({ input: row.input, result: row.result }, holding(SHOWN_VALUE));
+          Object.assign(row, holding(VALUE));
         }
         await assertAgrees(q, { ...row, error });
       }

@@ -16,7 +16,8 @@ export async function assertAgrees(q, row) {
     ],
   );
   // The view does not decode a codec's output.
-  if (!JSON.stringify([row.input, row.result]).includes('"$quorate.'))
+  const json = JSON.stringify([row.input, row.result], (_, value) => (typeof value === "bigint" ? null : value));
+  if (!json.includes('"$quorate.'))
     assert.deepEqual([name, row.input, row.result], [name, status.input ?? null, status.result ?? null]);
   const times = ["submitted", "due", "started", "finished"].map((what) => [row[`${what}_at`], status[`${what}At`]]);
   for (const [shown, ms] of [...times, [row.running_since, status.worker?.startedAt]]) {

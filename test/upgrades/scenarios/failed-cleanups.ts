@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { notAgain, type Scenario, untilSuspended, WAIT } from "./scenario.ts";
 
 /** The large input is stored apart from the task's history. */
-const INPUTS = { small: "x", large: "x".repeat(10_000) };
+export const INPUTS = { small: "x", large: "x".repeat(10_000) };
 
 function order(q, name, charge, refund) {
   return q.tasks.define(name, async (input, task) => {

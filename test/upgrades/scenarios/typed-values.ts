@@ -2,7 +2,12 @@
 import assert from "node:assert/strict";
 import { type Scenario, untilSuspended, WAIT } from "./scenario.ts";
 
-const VALUE = { at: new Date(1), cents: 2n ** 70n, tags: new Map([["a", new Set([Number.NaN])]]), file: Buffer.of(1) };
+export const VALUE = {
+  at: new Date(1),
+  cents: 2n ** 70n,
+  tags: new Map([["a", new Set([Number.NaN])]]),
+  file: Buffer.of(1),
+};
 const doubling = { "~standard": { version: 1, validate: (value) => ({ value: 2 * value }) } } as const;
 
 function workflow(q, name, stepValue) {
