@@ -34,6 +34,7 @@ export function security(context: () => Context): void {
       [url, LONG_TIMEOUTS, /certificate/],
       [url, trusting(), /tls/i],
       [url, { ...LONG_TIMEOUTS, tls: { ...tls, serverName: "other.test" } }, /other\.test/],
+      [url, { ...LONG_TIMEOUTS, tls: { ...tls, serverName: "127.0.0.9" } }, /127\.0\.0\.9 is not in the cert/],
       [`kafka://127.0.0.1:${ports.mtls}`, LONG_TIMEOUTS, /TLS/],
       [`kafkas://${server.address}`, LONG_TIMEOUTS, /TLS/],
       [`kafka://app:x@${server.address}`, LONG_TIMEOUTS, /SASL/],

@@ -10,7 +10,7 @@ import { readPemFile } from "../../../shared/node/pem-file.ts";
 import type { SecureAgentOptions } from "../../../shared/node/secure-agent.ts";
 import { readTextFile } from "../../../shared/node/text-reader.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
-import { encryptionOf } from "../../connection/grpc/tls.ts";
+import { encryptionOf, expectServer } from "../../connection/grpc/tls.ts";
 import { orFunction, type Secret } from "../../connection/secret.ts";
 import { BACKEND, type BackendOptions } from "../../drivers/connect.ts";
 import { parseUrl } from "../../drivers/url.ts";
@@ -191,7 +191,7 @@ function tlsOf(given: TlsOptions, env: Environment): SecureAgentOptions {
     secureContext: encryption.context,
     currentContext: () => encryption.context,
     rejectUnauthorized: !(given.insecureSkipVerify ?? flag(env, "CONSUL_HTTP_SSL_VERIFY") === false),
-    ...(servername === undefined ? {} : { servername }),
+    ...expectServer(servername),
   };
 }
 

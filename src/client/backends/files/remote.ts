@@ -9,7 +9,7 @@ import { nextIteration, nodeClock } from "../../../shared/node/clock.ts";
 import { NO_RESUMPTION } from "../../../shared/node/http-client.ts";
 import type { SecureAgentOptions } from "../../../shared/node/secure-agent.ts";
 import { GRPC, type TlsOptions } from "../../connection/grpc/options.ts";
-import { encryptionOf } from "../../connection/grpc/tls.ts";
+import { encryptionOf, expectServer } from "../../connection/grpc/tls.ts";
 import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import type { StorageCall, StorageRead } from "../../files/storage.ts";
@@ -42,7 +42,7 @@ export function agentOptions(tls: TlsOptions | undefined): SecureAgentOptions {
     secureContext: context,
     currentContext: () => encryption.context,
     rejectUnauthorized: !insecureSkipVerify,
-    ...(serverName && { servername: serverName }),
+    ...expectServer(serverName),
   };
 }
 

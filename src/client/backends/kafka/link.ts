@@ -1,6 +1,6 @@
 import type { API, Connection, ConnectionOptions } from "@platformatic/kafka";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import type { Encryption } from "../../connection/grpc/tls.ts";
+import { type Encryption, expectServer } from "../../connection/grpc/tls.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";
 import { fromConnection } from "./errors.ts";
@@ -50,8 +50,13 @@ export class Link {
     this.#connection = new peer.Connection("quorate", {
       ...options,
       ...(encryption && {
-        tls: { secureContext: encryption.context, rejectUnauthorized: !encryption.insecureSkipVerify },
-        tlsServerName: encryption.serverName ?? true,
+        tls: {
+          secureContext: encryption.context,
+          rejectUnauthorized: !encryption.insecureSkipVerify,
+          ...expectServer(encryption.serverName ?? broker.host),
+        },
+        // Otherwise version 2.12 of the peer sends an IP address as the name, which Node refuses.
+        tlsServerName: false,
       }),
       connectionsMaxIdle: MAX_IDLE_MS,
       ...(credentials && { sasl: saslOptions(peer, credentials, tokenTimeoutMs, onSession) }),

@@ -8,7 +8,7 @@ import { sharedLookup } from "../../../shared/node/host-addresses.ts";
 import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { grpcSettings } from "../../connection/grpc/options.ts";
-import { encryptionOf } from "../../connection/grpc/tls.ts";
+import { encryptionOf, expectServer } from "../../connection/grpc/tls.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { type EndSignal, hasCode, OperationContext } from "../../context/operation-context.ts";
 import { DEFAULT_CONNECT_TIMEOUT_MS } from "../../drivers/connect.ts";
@@ -134,5 +134,9 @@ function tlsSettings(url: ParsedUrl, { tls }: RabbitMqOptions): () => object {
   }
   const encryption = encryptionOf(grpcSettings({ tls: tls ?? {} }).tls ?? {});
   const { serverName, insecureSkipVerify } = encryption;
-  return () => ({ secureContext: encryption.context, servername: serverName, rejectUnauthorized: !insecureSkipVerify });
+  return () => ({
+    secureContext: encryption.context,
+    ...expectServer(serverName),
+    rejectUnauthorized: !insecureSkipVerify,
+  });
 }

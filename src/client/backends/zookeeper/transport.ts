@@ -1,8 +1,8 @@
 /** Opens sockets to a server, with or without TLS, and explains why they fail. */
-import { connect, isIP, type Socket } from "node:net";
+import { connect, type Socket } from "node:net";
 import { connect as connectTls } from "node:tls";
 import { sharedLookup } from "../../../shared/node/host-addresses.ts";
-import type { Encryption } from "../../connection/grpc/tls.ts";
+import { type Encryption, expectServer } from "../../connection/grpc/tls.ts";
 
 export interface Server {
   readonly host: string;
@@ -21,15 +21,13 @@ const PROBE_TIMEOUT_MS = 2_000;
 /** Opens a socket that does not keep the process alive. */
 export function openSocket({ host, port }: Server, encryption: Encryption | null): Socket {
   if (encryption === null) return connect({ host, port, noDelay: true, lookup: sharedLookup }).unref();
-  // SNI does not allow IP addresses. Without a name, Node verifies the certificate against `host`.
-  const servername = encryption.serverName ?? (isIP(host) === 0 ? host : undefined);
   const socket = connectTls({
     host,
     port,
     lookup: sharedLookup,
     secureContext: encryption.context,
     rejectUnauthorized: !encryption.insecureSkipVerify,
-    ...(servername !== undefined && { servername }),
+    ...expectServer(encryption.serverName ?? host),
   });
   encryption.trust.acceptAnyUsage(socket, "server");
   return socket.setNoDelay().unref();

@@ -1,5 +1,12 @@
 import { isIP } from "node:net";
-import { type ConnectionOptions, connect, createSecureContext, type SecureContext, type TLSSocket } from "node:tls";
+import {
+  type ConnectionOptions,
+  checkServerIdentity,
+  connect,
+  createSecureContext,
+  type SecureContext,
+  type TLSSocket,
+} from "node:tls";
 import { isError } from "../../../errors.ts";
 import { warnOnce } from "../../../shared/arguments/warning.ts";
 import { checkedSocketPath } from "../../../shared/node/bind.ts";
@@ -90,13 +97,22 @@ function parse([ca, cert, key]: Pems): Pick<Encryption, "context" | "trust"> {
 }
 
 /**
+ * Returns the options of `tls.connect` that verify the server's certificate against `name`. SNI does not allow an IP
+ * address, and Node refuses one as `servername`.
+ */
+export function expectServer(name: string | undefined): Pick<ConnectionOptions, "servername" | "checkServerIdentity"> {
+  if (!name) return {};
+  if (isIP(name) === 0) return { servername: name };
+  return { checkServerIdentity: (_host, certificate) => checkServerIdentity(name, certificate) };
+}
+
+/**
  * Connects with TLS to `ip` or to the endpoint's Unix socket. The socket emits `secureConnect` once the certificate is
  * verified against `serverName` or else the endpoint's host. `insecureSkipVerify` skips that check.
  */
 export function connectEncrypted({ host, port, path }: Endpoint, ip: string, encryption: Encryption): TLSSocket {
   const { context, trust, serverName, insecureSkipVerify } = encryption;
-  // SNI does not allow IP addresses, so an IP host is not used as the server name. Node then verifies the certificate
-  // against the IP address.
+  // Without a name, Node verifies the certificate against `ip`.
   const name = serverName ?? (isIP(host) === 0 ? host : undefined);
   const verification: ConnectionOptions = insecureSkipVerify
     ? { rejectUnauthorized: false, checkServerIdentity: () => undefined }
@@ -106,7 +122,7 @@ export function connectEncrypted({ host, port, path }: Endpoint, ip: string, enc
     ...(path === undefined ? { port } : { path: checkedSocketPath(path) }),
     secureContext: context,
     ALPNProtocols: ["h2"],
-    ...(name === undefined ? {} : { servername: name }),
+    ...expectServer(name),
     ...verification,
   });
   trust.acceptAnyUsage(socket, "server");

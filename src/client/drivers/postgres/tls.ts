@@ -3,7 +3,7 @@ import { type ConnectionOptions, checkServerIdentity, createSecureContext, type 
 import { OFF } from "../../../shared/arguments/tls-names.ts";
 import { Trust } from "../../../shared/node/trust.ts";
 import { grpcSettings, type TlsOptions } from "../../connection/grpc/options.ts";
-import { encryptionOf } from "../../connection/grpc/tls.ts";
+import { encryptionOf, expectServer } from "../../connection/grpc/tls.ts";
 import type { Config } from "./parameters.ts";
 import { type PostgresUrl, warnOf } from "./url.ts";
 
@@ -106,7 +106,7 @@ function fromOption(url: PostgresUrl, config: Config, tls: TlsOptions): SslOverr
   config["ssl"] = true;
   return (_, host) => ({
     secureContext: encryption.context,
-    servername: serverName,
+    ...expectServer(serverName),
     rejectUnauthorized: !insecureSkipVerify,
     // `pg` replaces `servername` with a host name, and its older versions check an IP address as "localhost".
     checkServerIdentity: (_name, certificate) => checkServerIdentity(serverName ?? host, certificate),

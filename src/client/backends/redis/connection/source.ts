@@ -1,13 +1,12 @@
 /** The two ways to reach Redis: a URL, or the settings of the application's client. */
 
-import { isIP } from "node:net";
 import { checkServerIdentity, type PeerCertificate } from "node:tls";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../../shared/node/clock.ts";
 import { sharedLookup } from "../../../../shared/node/host-addresses.ts";
 import { loadPeer } from "../../../../shared/node/peer-dependency.ts";
 import { grpcSettings } from "../../../connection/grpc/options.ts";
-import { type Encryption, encryptionOf } from "../../../connection/grpc/tls.ts";
+import { type Encryption, encryptionOf, expectServer } from "../../../connection/grpc/tls.ts";
 import { currentSecret } from "../../../connection/secret.ts";
 import { discoverCluster } from "./cluster.ts";
 import { misconfigured } from "./errors.ts";
@@ -90,7 +89,7 @@ function socketOptions(address: string, encryption: Encryption | null, seeds: re
     ...socket,
     tls: true,
     secureContext: encryption.context,
-    servername: encryption.serverName ?? (isIP(host) === 0 ? host : undefined),
+    ...expectServer(encryption.serverName ?? host),
     rejectUnauthorized: !encryption.insecureSkipVerify,
     ...(!encryption.serverName && !seeds.includes(address) && { checkServerIdentity: orSeedName(seeds) }),
   };
