@@ -158,6 +158,7 @@ describe("lists, dialogs and cancellations in the browser", { skip: missing(CHRO
     await see("Cancelled 1 of 2 tasks");
     await button("Count all matches").click();
     await confirm("Keep steps and cancel 1 task", "repeat nothing");
+    await see("Cancelled 1 of 1 task");
     for (const handle of handles) await assert.rejects(handle.result(), { code: "TASK_CANCELLED" });
     assert.deepEqual(bookings.released.toSorted(), ids.toSorted());
   });
