@@ -171,5 +171,8 @@ test("without a quorum, a login shows its progress and the cause, and the sideba
   await first.getByText("Offline").waitFor();
   await second.getByLabel("Password").press("Enter");
   await second.getByRole("button", { name: "Logging in" }).waitFor();
-  assert.match(await second.getByRole("alert").innerText(), /^the store did not respond .* has a quorum$/);
+  assert.match(
+    await second.getByRole("alert").innerText(),
+    /^the store did not respond .* has a quorum\. It has no leader, which a login needs\. Unreachable: [\d.]+:\d+$/,
+  );
 });
