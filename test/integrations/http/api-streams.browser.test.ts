@@ -94,7 +94,7 @@ test("retryMs hides only the failures of a stream that may pass", async (t) => {
   const first = await open(path);
   assert.equal(await (await open(path)).text(), ": TOO_MANY_REQUESTS\nretry: 500\n\n");
   const status = () => Promise.reject(new QuorateError("NO_LEADER", GrpcStatus.unavailable, "no leader"));
-  t.mock.method(served, "handle", (id) => ({ id, status }));
+  t.mock.method(served, "handle", (id) => ({ lenient: () => ({ id, status }) }));
   assert.equal(await (await open(path)).text(), ": UNAVAILABLE\nretry: 500\n\n");
   await api.close();
   assert.match(await first.text(), /^retry: 500\n\n/);
