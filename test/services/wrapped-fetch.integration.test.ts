@@ -16,7 +16,7 @@ test("a TLS failure names two ways to use the dispatcher of a wrapped fetch", as
   await once(server.listen(0, "127.0.0.1"), "listening");
   const services = realServices();
   await services.register({ service: "shop", address: "127.0.0.1", port: server.address().port });
-  const Agent = findGlobalDispatcher().constructor;
+  const Agent = findGlobalDispatcher(2).constructor;
   const [dispatcher, plain] = [new Agent({ connect: { ca: readFileSync(authority.cacert) } }), fetch];
   t.mock.method(globalThis, "fetch", (url, init) => plain(url, { dispatcher, ...init }));
 

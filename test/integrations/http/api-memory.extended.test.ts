@@ -124,7 +124,7 @@ test("stalled callers share a result, also if they arrive one by one", async (t)
 test("a status is never older than its request", async (t) => {
   const handle = await type.submit(null, { id: "fresh", delayMs: 86_400_000 });
   const [isRead, mayReturn, status] = [Promise.withResolvers(), Promise.withResolvers(), handle.status.bind(handle)];
-  t.mock.method(type, "handle", () => handle);
+  t.mock.method(type, "handle", () => ({ lenient: () => handle }));
   t.mock.method(handle, "status", async (call) => {
     const read = await status(call);
     isRead.resolve();

@@ -14,10 +14,11 @@ const DAY = 86_400_000;
 const END = { id: "end", error: null };
 const until = (check) => eventually("the condition", check, { withinMs: 20_000, everyMs: 5 });
 
-/** Replaces methods of the type's handles. */
+/** Replaces methods of the handles that the API uses. */
 function withHandles(type, methodsFor) {
   const handle = type.handle.bind(type);
-  return Object.assign(type, { handle: (id) => Object.assign(handle(id), methodsFor(handle(id))) });
+  const replaced = (id) => Object.assign(handle(id).lenient(), methodsFor(handle(id).lenient()));
+  return Object.assign(type, { handle: (id) => ({ lenient: () => replaced(id) }) });
 }
 
 /** Returns a type without a worker, and the signals of the waits for its results. */
