@@ -64,7 +64,9 @@ test("the README's throughput ratios are those of the performance page", () => {
     assert.ok(row, `the performance page has no row "${label}"`);
     return Number(row[column].replaceAll(",", ""));
   };
-  const backlog = (peer: number) => Number((figure("Empty handlers", 1) / figure("Empty handlers", peer)).toFixed(1));
+  const backlog = (peer: number) =>
+    Number((figure("Empty handlers", 1) / figure("Empty handlers", peer)).toPrecision(2));
+  const counter = Number(rows.find(([, peer]) => peer?.startsWith("Redis's `INCR`"))?.at(-1));
   const [, speed] = /^## Speed$(.*?)^## /ms.exec(read("README.md"));
   assert.deepEqual(
     rowsOf(speed)
@@ -74,10 +76,10 @@ test("the README's throughput ratios are those of the performance page", () => {
       ["PostgreSQL", "DBOS", figure("Five-step workflows", 1)],
       ["PostgreSQL", "DBOS", figure("Five-step workflows", 2)],
       ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, 64 callers", 2)],
+      ["Three members", "etcd", figure("Puts of 256 B", 3)],
+      ["One member", "Redis", counter],
       ["PostgreSQL", "graphile-worker", backlog(3)],
       ["PostgreSQL", "graphile-worker with batching", backlog(4)],
-      ["Three members", "etcd", figure("Puts of 256 B", 3)],
-      ["Three members", "Redis", figure("One counter, 8 clients", 3)],
     ],
   );
 });
