@@ -58,20 +58,9 @@ test("a package on an unsupported Node prints one error line and exits with code
   }
 });
 
-test("a checkout without dependencies on an old Node tells the user to run npm ci", () => {
+test("a checkout on an unsupported Node prints the same error", () => {
   const { status, stderr } = quorate(createLayout({ "src/cli/main.ts": main }), [], "25.9.0");
-  assert.equal(status, 2);
-  assert.match(stderr, /^quorate: Node 25\.9\.0 cannot run the sources.* npm ci\n$/);
-});
-
-test("a checkout on an old Node switches to the project's pinned Node", (t) => {
-  if (process.platform === "win32") return t.skip("needs a shell script as the other Node");
-  const folder = createLayout({ "src/cli/main.ts": main });
-  mkdirSync(join(folder, "node_modules", "node", "bin"), { recursive: true });
-  const projectNode = join(folder, "node_modules", "node", "bin", "node");
-  writeFileSync(projectNode, `#!/bin/sh\nexec "${process.execPath}" "$@"\n`, { mode: 0o755 });
-  cpSync(join(root, "scripts", "foreground.mjs"), join(folder, "scripts", "foreground.mjs"));
-  assert.deepEqual(quorate(folder, ["del", "k"], "20.19.0"), { status: 5, stdout: "del,k\n", stderr: "" });
+  assert.deepEqual([status, stderr], [2, "quorate: Node 25.9.0 is too old: install Node 26 or newer\n"]);
 });
 
 test("a package without its compiled files tells the user to reinstall it", () => {

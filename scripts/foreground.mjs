@@ -1,5 +1,4 @@
 // Approximates exec(): the child process gets the terminal and the signals, and this process exits with its status.
-// This file must run on Node 18.
 import { spawn } from "node:child_process";
 import { constants } from "node:os";
 

@@ -1,4 +1,4 @@
-// Checks that a folder's node_modules matches its package-lock.json. This file must run on Node 18.
+// Checks that a folder's node_modules matches its package-lock.json.
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 
@@ -28,14 +28,6 @@ export function installationProblem(folder) {
     if (!existsSync(join(folder, path))) return `${path} was removed`;
   }
   return undefined;
-}
-
-/**
- * @param {string} root the project's folder
- * @returns {string} the path of the pinned Node binary that `npm ci` installs
- */
-export function projectNode(root) {
-  return join(root, "node_modules", "node", "bin", process.platform === "win32" ? "node.exe" : "node");
 }
 
 function packagesIn(lockPath) {

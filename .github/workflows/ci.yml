@@ -40,7 +40,7 @@ jobs:
       - run: git config --global --add safe.directory '*'
       - uses: actions/setup-node@v7
         with:
-          node-version: 20
+          node-version: 26
       - uses: mamba-org/setup-micromamba@v2
         with:
           init-shell: none
@@ -66,7 +66,6 @@ jobs:
       fail-fast: false
       matrix:
         os: [windows-2025, macos-15]
-    # npm still runs its scripts with cmd.exe on Windows.
     defaults:
       run:
         shell: bash
@@ -91,4 +90,4 @@ jobs:
         run: node --test test/integrations/platforms/native.extended.test.ts
       - name: Run the quick suite
         if: ${{ !cancelled() }}
-        run: npm test
+        run: npm test --script-shell=bash

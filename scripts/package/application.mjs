@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { cpSync, writeFileSync } from "node:fs";
-import { delimiter, dirname, join } from "node:path";
+import { join } from "node:path";
 import { freeUrl } from "../../test/support/ports.ts";
 import { root } from "./project.mjs";
 
@@ -33,9 +33,8 @@ export class Application {
   }
 
   /** Runs `npm install` on the given Node. */
-  install(args, node = process.execPath) {
-    const PATH = dirname(node) + delimiter + env.PATH;
-    this.run("npm", ["install", "--prefer-offline", ...args], { env: { ...env, PATH } });
+  install(args) {
+    this.run("npm", ["install", "--prefer-offline", ...args]);
   }
 
   spawn(command, args, options) {

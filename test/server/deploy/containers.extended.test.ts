@@ -22,9 +22,9 @@ function lastInstruction(name: string): string {
   return line?.slice(name.length + 1) ?? assert.fail(`the Dockerfile has no ${name}`);
 }
 
-it("the image runs the pinned Node version as a numeric non-root user", () => {
-  const { devDependencies } = JSON.parse(read("package.json")) as { devDependencies: { node: string } };
-  assert.equal(/node:([\d.]+)/.exec(lastInstruction("ARG"))?.[1], devDependencies.node);
+it("the image runs the Node version that the package requires, as a numeric non-root user", () => {
+  const { engines } = JSON.parse(read("package.json")) as { engines: { node: string } };
+  assert.equal(`>=${/node:(\d+)\./.exec(lastInstruction("ARG"))?.[1]}`, engines.node);
   assert.match(lastInstruction("USER"), /^[1-9]\d*:\d+$/);
 });
 

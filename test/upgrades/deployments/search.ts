@@ -39,7 +39,7 @@ export function defineSearch({ seeds, versions = [LATEST, TREE] }: Search): void
             const finding = [
               `REGRESSION in ${name} seed ${seed}: ${regressions.map(({ text }) => text).join("; ")}`,
               JSON.stringify(deployment),
-              `Repeat: QUORATE_VERSIONS=${versions.join(":")} QUORATE_SEEDS=${seed}:1 node_modules/.bin/node ` +
+              `Repeat: QUORATE_VERSIONS=${versions.join(":")} QUORATE_SEEDS=${seed}:1 node ` +
                 `--test-name-pattern=${name} test/upgrades/deployments/search.search.test.ts`,
             ].join("\n  ");
             // A search can be interrupted.
