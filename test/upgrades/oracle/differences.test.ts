@@ -1,0 +1,23 @@
+import assert from "node:assert/strict";
+import { readFileSync } from "node:fs";
+import { test } from "node:test";
+import { INTENDED, type Intended, reconcile } from "./differences.ts";
+
+test("each intended difference quotes the newest section of the changelog", () => {
+  const [, newest = ""] = readFileSync(new URL("../../../CHANGELOG.md", import.meta.url), "utf8").split(/^## /m);
+  assert.deepEqual(
+    INTENDED.map(({ changelog }) => changelog).filter((text) => text.length < 20 || !newest.includes(text)),
+    [],
+  );
+});
+
+test("an entry covers only a difference of its part that matches in every field", () => {
+  const found = { scenario: "cancel(a)", fact: "state of a", older: "failed", newer: "cancelled" };
+  const entry: Intended = { ...found, part: "workflows", changelog: "", scenario: /^cancel/ };
+  assert.deepEqual(reconcile("workflows", [found], [entry]), { unlisted: [], stale: [] });
+  assert.deepEqual(reconcile("values", [found], [entry]), { unlisted: [found], stale: [] });
+  for (const field of Object.keys(found)) {
+    const other = { ...found, [field]: "other" };
+    assert.deepEqual(reconcile("workflows", [other], [entry]), { unlisted: [other], stale: [entry] });
+  }
+});
