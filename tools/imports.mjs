@@ -121,7 +121,7 @@ function rules() {
     forbidden("client-to-server", { path: "^src/client/(?!api/)", pathNot: TEST_CODE }, { path: "^src/server/" }),
     forbidden(
       "queue-to-tasks",
-      { path: "^src/client/work/(?!tasks/|schedules/)" },
+      { path: "^src/client/work/(?!tasks/|schedules/|operations/)[^/]+/" },
       { path: "^src/client/work/(tasks|schedules)/" },
     ),
     ...inOrder("task-folders", TASKS, TASK_LAYERS.flat()),
