@@ -75,7 +75,7 @@ export { UnavailableError, type UnavailableOptions, unavailable } from "./client
 export { AtomicValue, type Versioned } from "./client/coordination/atomic-value.ts";
 export { Barrier, type CloseOptions } from "./client/coordination/barrier.ts";
 export { BlockIds, type BlockIdsOptions } from "./client/coordination/block-ids.ts";
-export { Counter, Counter as HighRateCounter } from "./client/coordination/counter.ts";
+export { Counter } from "./client/coordination/counter.ts";
 export { DoubleBarrier, type DoubleBarrierOptions, Participation } from "./client/coordination/double-barrier.ts";
 export { Election, type ElectionOptions, type Leader, Leadership } from "./client/coordination/election.ts";
 export { Guard } from "./client/coordination/guard.ts";

@@ -8,7 +8,6 @@ const plan = saga<number>().step("a", { run: () => 1 });
 
 const CALLS: Record<string, (q: Quorate, options: CallOptions) => Promise<unknown>> = {
   "counter.add": (q, options) => q.counter("a").add(1, options),
-  "highRateCounter.add": (q, options) => q.highRateCounter("a").add(1, options),
   "shardedCounter.add": (q, options) => q.shardedCounter("a").add(1, options),
   "blockIds.next": (q, options) => q.blockIds("a", { blockSize: 1 }).next(options),
   "schedules.put": (q, options) => q.schedules.put("a", { task: "t", everyMs: 1_000 }, options),

@@ -49,8 +49,6 @@ const WRITES = {
   ),
   counter: (q) => counting(q.counter("a")),
   perWriterCounter: (q) => counting(q.counter("b", { layout: "per-writer" })),
-  highRateCounter: (q) => counting(q.highRateCounter("c")),
-  highRatePerWriterCounter: (q) => counting(q.highRateCounter("d", { layout: "per-writer" })),
   shardedCounter: (q) => counting(q.shardedCounter("e")),
 };
 

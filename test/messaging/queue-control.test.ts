@@ -128,11 +128,7 @@ test("handles with the same name batch their writes together and share leases, b
   const grants = t.mock.method(q.store, "grantLease");
   await world.runUntil(
     Promise.all(
-      numbers(100).flatMap((id) => [
-        q.queue("a").send(id, { id }),
-        q.topic("a").publish(id),
-        q.highRateCounter("a").add(1),
-      ]),
+      numbers(100).flatMap((id) => [q.queue("a").send(id, { id }), q.topic("a").publish(id), q.counter("a").add(1)]),
     ),
   );
   assert.ok((await world.runUntil(q.kv.put("mark", ""))).revision < 20);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { rangeRequest } from "../../src/shared/wire/range-request.ts";
+import { putRequest, rangeRequest } from "../../src/shared/wire/range-request.ts";
 import { addClient } from "../jobs/program.ts";
 import { setUp } from "./fixture.ts";
 
@@ -158,19 +158,23 @@ test("a child that a refusal has failed fails its parent, whose retry continues 
   assert.deepEqual(calls, []);
 });
 
-test("a refusal is stored with the suffix that workers of 0.11 test, and is shown without it", async () => {
+test("a refusal that 0.12 has stored with its own suffix is shown with the current one", async () => {
   const { q, run, define, start } = scene();
   const child = define("child", (_, task) => task.step("x", () => task.effect("k", "v")));
   const handle = await start((_, task) => task.call("child", child, null).catch(() => null));
   const error = await run(handle.result().catch((error) => error));
   assert.match(error.message, /step\.effect.* \(the handler cannot catch this error\)$/);
-  assert.doesNotMatch(inspect([error, await run(handle.status({ details: true }))], { depth: null }), /onAmbiguity/);
   const { kvs } = await run(q.store.range(rangeRequest("task/", { rangeEnd: "task0" })));
   const records = kvs.filter(({ value }) => value.startsWith('{"state":"failed"'));
-  assert.deepEqual(
-    records.map(({ value }) => JSON.parse(value).reason.endsWith(' (onAmbiguity is "refuse")')),
-    [true, true],
-  );
+  assert.equal(records.length, 2);
+  for (const { key, value } of records) {
+    const old = value.replaceAll("(the handler cannot catch this error)", '(onAmbiguity is \\"refuse\\")');
+    assert.notEqual(old, value);
+    await run(q.store.put(putRequest(key, old)));
+  }
+  const status = await run(handle.status());
+  assert.match(status.reason, / \(the handler cannot catch this error\)$/);
+  assert.doesNotMatch(inspect(status, { depth: null }), /onAmbiguity/);
 });
 
 for (const isRace of [true, false]) {

@@ -95,7 +95,7 @@ test("the client's factory methods return working recipes", async () => {
   await world.runUntil(q.readWriteLock("w").read.run(async () => undefined));
   await world.runUntil(q.election("e").run(async () => undefined));
   await world.runUntil((await world.runUntil(q.rankedElection("r").campaign({ number: 1 }))).resign());
-  await world.runUntil(q.highRateCounter("c").add(2));
+  await world.runUntil(q.counter("c").add(2));
   await world.runUntil(q.shardedCounter("s").add(2));
   await world.runUntil(q.atomicValue("v").set("x"));
   await world.runUntil(q.latch("t").set(1));

@@ -235,11 +235,6 @@ export class Quorate implements AsyncDisposable {
     return new Counter(this.#writers, name, options);
   }
 
-  /** The same as `counter`. */
-  highRateCounter(name: string, options?: CounterOptions): Counter {
-    return this.counter(name, options);
-  }
-
   /** Returns a counter with its own keys, whose additions have no order and return nothing. Prefer `counter`. */
   shardedCounter(name: string, options?: ShardedCounterOptions): ShardedCounter {
     return new ShardedCounter(this.#writers, name, options);

@@ -116,8 +116,7 @@ test("callers that share a request each end at their own time", async (t) => {
   await cluster.advance(15_000);
   patient(/^done/);
   for (const [at, { title, q }] of rows.entries())
-    if (/^(per-writer |highRate)?counter$/i.test(title))
-      assert.equal(await cluster.play(q.counter(`n${at}`).get()), 1n);
+    if (/^(per-writer )?counter$/i.test(title)) assert.equal(await cluster.play(q.counter(`n${at}`).get()), 1n);
 });
 
 test("outageTimeoutMs ends a first call", async (t) => {

@@ -30,7 +30,6 @@ export const WRITES: Calls = {
   submitAll: (q, name, o) => q.tasks.type(name).submitAll([{ input: 1 }, { input: 2 }], o),
   counter: (q, name, o) => q.counter(name).add(1, o),
   "per-writer counter": (q, name, o) => q.counter(name, { layout: "per-writer" }).add(1, o),
-  highRateCounter: (q, name, o) => q.highRateCounter(name).add(1, o),
   shardedCounter: (q, name, o) => q.shardedCounter(name).add(1, o),
   atomicValue: (q, name, o) => q.atomicValue(name).update(() => "1", o),
   latch: (q, name, o) => q.latch(name).set(1, o),

@@ -32,7 +32,6 @@ async function increment(tx, key = "hot") {
 // Each call uses a new handle, and must return a different result.
 for (const [name, requestsPerCall, call, prepare] of [
   ["counter.add", 0.01, (q) => q.counter("a").add()],
-  ["highRateCounter.add", 0.01, (q) => q.highRateCounter("a").add()],
   ["per-writer add", 0.01, (q) => q.counter("a", { layout: "per-writer" }).add()],
   ["per-writer set", 0.01, (q, n) => q.counter("a", { layout: "per-writer" }).set(n + 1)],
   ["atomicValue.update", 2.3, (q) => q.atomicValue("a").update((value) => `${Number(value) + 1}`)],

@@ -56,7 +56,6 @@ const CALLS_WITH_TIMEOUT: readonly Call[] = [
   (o) => q.counter("a").add(1, o),
   (o) => q.counter("a").get(o),
   (o) => q.counter("a").set(1, o),
-  (o) => q.highRateCounter("a").add(1, o),
   (o) => q.shardedCounter("a").add(1, o),
   (o) => q.atomicValue("a").set("v", o),
   (o) => q.atomicValue("a").compareAndSet(0, "v", o),

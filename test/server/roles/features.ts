@@ -148,7 +148,6 @@ export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = 
   Counter: async ({ q }) => {
     await q.counter("name").add();
     await q.counter("name", { layout: "per-writer" }).add();
-    await q.highRateCounter("name").add();
   },
   "Sharded counter": async ({ q }) => {
     await q.shardedCounter("name").add();

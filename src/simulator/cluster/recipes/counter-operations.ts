@@ -20,10 +20,10 @@ export const useCounter: Operation = (ctx) => {
   return add(ctx, name, ctx.quorate.counter(name, nextOptions(ctx)));
 };
 
-/** Adds concurrently to a high-rate counter. Uses the same counter names as `useCounter`. */
-export const useHighRateCounter: Operation = async (ctx) => {
+/** Adds concurrently to a counter. Uses the same counter names as `useCounter`. */
+export const useCounterConcurrently: Operation = async (ctx) => {
   const name = ctx.name("c");
-  const counter = ctx.quorate.highRateCounter(name, nextOptions(ctx));
+  const counter = ctx.quorate.counter(name, nextOptions(ctx));
   await Promise.all(Array.from({ length: 1 + ctx.random.below(4) }, () => add(ctx, name, counter)));
 };
 

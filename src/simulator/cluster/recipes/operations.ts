@@ -18,8 +18,8 @@ import {
   useAtomicValue,
   useBarrier,
   useCounter,
+  useCounterConcurrently,
   useDoubleBarrier,
-  useHighRateCounter,
   useIds,
   useLatch,
 } from "./counter-operations.ts";
@@ -42,7 +42,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   election: useElection,
   "ranked election": useRankedElection,
   counter: useCounter,
-  "high-rate counter": useHighRateCounter,
+  "high-rate counter": useCounterConcurrently,
   "atomic value": useAtomicValue,
   barrier: useBarrier,
   "double barrier": useDoubleBarrier,

@@ -50,7 +50,7 @@ resourceClient.notify({ type: "hello", name });
 
 await using q = await connectWithRetry();
 const plainCounter = memoize((counter) => q.counter(counter));
-const highRateCounter = memoize((counter) => q.highRateCounter(counter));
+const busyCounter = memoize((counter) => q.counter(counter));
 await Promise.all([
   repeatUntilStopped("lock", useLock),
   repeatUntilStopped("read", () => useReadWriteLock("read")),
@@ -219,6 +219,6 @@ async function addOnce(kind: CounterKind, counterOf: (name: string) => Adder): P
 
 /** Sends several adds concurrently. Adds to the same counter are batched. */
 async function addMany(): Promise<void> {
-  const adds = Array.from({ length: 1 + random.below(6) }, () => addOnce("high-rate", highRateCounter));
+  const adds = Array.from({ length: 1 + random.below(6) }, () => addOnce("high-rate", busyCounter));
   for (const result of await Promise.allSettled(adds)) if (result.status === "rejected") throw result.reason;
 }

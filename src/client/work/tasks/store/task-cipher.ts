@@ -10,7 +10,7 @@ import { hasCode } from "../../../context/operation-context.ts";
 import { type Codec, text } from "../../../kv/codec.ts";
 import { type Encryption, encryptionOf, forWriting, keyIdOf, keyMissing } from "../../../kv/encryption.ts";
 import type { PlainStep, Step } from "../format/steps/step-format.ts";
-import { decodeRefusal, encodeRefusal, type StoredText } from "../format/task/stored-text.ts";
+import { decodeRefusal, type StoredText } from "../format/task/stored-text.ts";
 import type { StoredError, TaskError } from "../format/task/task-error.ts";
 
 /** A ciphertext that is a whole text, or the end of one that reports another task's failure. */
@@ -78,8 +78,7 @@ export class TaskCipher {
     return this.decrypt(ciphertext, name, encryption);
   }
 
-  storeText(shown: string): StoredText {
-    const plain = encodeRefusal(shown);
+  storeText(plain: string): StoredText {
     // Unlike `encrypt`, the encoder accepts half of a surrogate pair, which truncation can leave.
     return (this.writer?.encrypt(new TextEncoder().encode(plain)) ?? escapeText(plain)) as StoredText;
   }

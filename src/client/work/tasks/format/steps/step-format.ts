@@ -237,8 +237,6 @@ export interface Step extends StepIdentity, RetryFields {
   readonly checksum?: number | string | undefined;
   /** See `ChildOutcome`. */
   readonly isReplaceable?: true | undefined;
-  /** Set on a `step` whose result is in chunks: the type of its task. See `withStoredChild`. */
-  readonly chunkedIn?: string | undefined;
   /** Only in an archive: the size of a value that was dropped. A legacy step lacks it. */
   readonly omittedBytes?: number | undefined;
   /** Empty for `undefined`. */
@@ -356,15 +354,8 @@ export function idempotencyKey(step: StepIdentity & Pick<Step, "generation" | "s
   return step.generation === undefined ? idOf(step) : `${idOf(step)}:${step.generation}`;
 }
 
-/**
- * The stored form of a `step` with chunks names a child, which `decodeItem` removes. Legacy workers read this form.
- */
-export function withStoredChild(step: Step): Step {
-  return step.chunkedIn === undefined ? step : { ...step, child: { type: step.chunkedIn, id: OWN_RESULTS } };
-}
-
 export function encodeItem(item: StoredItem): ByteString {
-  const { value, ...header } = "chunkedIn" in item && item.value !== "" ? withStoredChild(item) : item;
+  const { value, ...header } = item;
   return `${encodeJson(header)}\n${value}`;
 }
 
@@ -373,6 +364,7 @@ export function decodeItem<Item extends StoredItem>(path: ByteString, stored: By
   const end = stored.indexOf("\n");
   const header = end < 0 ? null : decodeJson(path, stored.slice(0, end));
   if (typeof header !== "object" || header === null) throw malformed(`a task's step or message at ${path}`);
+  // A legacy step with chunks has `chunkedIn`, and names a child that does not exist.
   return { ...header, ...("chunkedIn" in header && { child: undefined }), value: stored.slice(end + 1) } as Item;
 }
 

@@ -19,17 +19,9 @@ export function libraryText(text: string): StoredText {
 /** Ends the reason of a refused run. By it, a parent keeps its child's failure from its `catch`. */
 export const REFUSAL_SUFFIX = " (the handler cannot catch this error)";
 
-/** The stored form of `REFUSAL_SUFFIX`. Legacy workers compare these exact bytes. */
-const STORED_REFUSAL_SUFFIX = ' (onAmbiguity is "refuse")';
-
-export function encodeRefusal(plain: string): string {
-  return replaceSuffix(plain, REFUSAL_SUFFIX, STORED_REFUSAL_SUFFIX);
-}
+/** Ends the reasons that legacy workers have stored, in place of `REFUSAL_SUFFIX`. */
+const LEGACY_SUFFIX = ' (onAmbiguity is "refuse")';
 
 export function decodeRefusal(stored: string): string {
-  return replaceSuffix(stored, STORED_REFUSAL_SUFFIX, REFUSAL_SUFFIX);
-}
-
-function replaceSuffix(text: string, suffix: string, replacement: string): string {
-  return text.endsWith(suffix) ? text.slice(0, -suffix.length) + replacement : text;
+  return stored.endsWith(LEGACY_SUFFIX) ? stored.slice(0, -LEGACY_SUFFIX.length) + REFUSAL_SUFFIX : stored;
 }

@@ -23,7 +23,6 @@ import {
   PATHS,
   type Step,
   stepsIn,
-  withStoredChild,
 } from "../../format/steps/step-format.ts";
 import { checkSize, type Job, MAX_VALUE_BYTES } from "../../format/task/record.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -128,7 +127,6 @@ export class Completions {
     let chunks: SplitResult["writes"] = [];
     if (step !== undefined && given.value !== "" && encodeItem(completion).length > MAX_VALUE_BYTES) {
       ({ head: completion.value, writes: chunks } = log.split(given.value));
-      completion.step = withStoredChild({ ...step, chunkedIn: typeContext.type });
     }
     const encoded = encodeItem(completion);
     checkSize(encoded.length, `tx.complete: the result of ${describe(step)}, with its effects,`);

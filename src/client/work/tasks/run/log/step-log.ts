@@ -193,7 +193,7 @@ export class StepLog {
     if (change !== undefined) {
       const { step } = change;
       const isChunked = step.kind === "step" && chunkedBytesOf(step.value) > 0;
-      values.set(PATHS.step(step), encodeItem(isChunked ? { ...step, chunkedIn: this.#type } : step));
+      values.set(PATHS.step(step), encodeItem(step));
       if (isChunked) values.set(reservationOf(step.value), null);
     }
     for (const path of change?.consumed ?? []) {

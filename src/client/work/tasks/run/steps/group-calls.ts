@@ -1,7 +1,5 @@
 /** Implements `task.group`. An `add` is a step, and `settled` is a call whose outcome `../../worker/services/group-waits.ts` reports. */
-import { GrpcStatus, QuorateError } from "../../../../../errors.ts";
 import { badValue, invalidArgument } from "../../../../../shared/arguments/check.ts";
-import { logOf } from "../../../../../shared/arguments/warning.ts";
 import { byteStringOfText } from "../../../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
 import { prefixEnd, putOp, rangeRequest } from "../../../../kv/requests.ts";
@@ -17,7 +15,6 @@ import {
   memberAt,
 } from "../../format/task/group-format.ts";
 import { encodeJson } from "../../format/task/record.ts";
-import { whyGroupsWait } from "../../legacy/older-workers.ts";
 import type { StepPromise } from "../guesses/step-promise.ts";
 import { COMPLETE } from "../log/completions.ts";
 import type { Call } from "../run-parts.ts";
@@ -33,7 +30,6 @@ import type { StepRunner } from "./step-runner.ts";
 /** The status of a task counts each of its groups. */
 const MAX_GROUPS = 100;
 const MAX_NAME_BYTES = 64;
-const OLDER_WORKER_RECHECK_MS = 15_000;
 
 interface NamedGroup {
   readonly name: string;
@@ -107,7 +103,6 @@ export class GroupCalls {
     const runner = this.#runner;
     const { log, delivery, policy, typeContext } = runner.parts;
     const group = await this.#open(named);
-    if (await this.#postponesForOlderWorker(named)) return;
     const submit = async (step: Step, storing: () => Promise<AddCursor> | AddCursor): Promise<void> => {
       const submission = this.#lastSubmission.then(async () => {
         const cursor = runner.mayStart ? await storing() : null;
@@ -154,25 +149,6 @@ export class GroupCalls {
       await submit(step, async () => await storeItems(log, step, await packing, effects));
     };
     await runAttempts(runner, started, call, { ...stepOptionsOf(policy, options), run, onReturned });
-  }
-
-  async #postponesForOlderWorker({ type }: NamedGroup): Promise<boolean> {
-    const { parts, host } = this.#runner;
-    const { typeContext, delivery } = parts;
-    const reason = await whyGroupsWait(typeContext, type.typeContext, { signal: delivery.signal });
-    if (reason === null || !this.#runner.mayStart) return false;
-    const subject = `task ${JSON.stringify(typeContext.type)}: group.add waits`;
-    logOf(typeContext.store.clock).warnOnce(`${subject}, because ${reason}`, "QUORATE_WORKER_STALLED", subject, {
-      taskType: typeContext.type,
-      taskId: delivery.value.id,
-    });
-    const error = new QuorateError(
-      "FAILED_PRECONDITION",
-      GrpcStatus.failedPrecondition,
-      `group.add waits, because ${reason}`,
-    );
-    host.postpone(error, OLDER_WORKER_RECHECK_MS);
-    return true;
   }
 
   #settled(named: NamedGroup): Promise<unknown> {

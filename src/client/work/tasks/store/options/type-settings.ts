@@ -69,7 +69,7 @@ export const OMITTED_SETTINGS: Settings = {
   encryption: "none",
 };
 
-/** No option sets these. They must be stored: legacy workers compare them, and read an omitted one as another value. */
+/** No option sets these, and nothing compares them. Legacy workers do, and read an omitted one as another value. */
 export const FIXED_SETTINGS: Settings = {
   refundTypeRate: true,
   singleAttemptShutdown: "finish",
@@ -110,8 +110,9 @@ export function workerSettings(options: AnyTaskOptions, encryption: Encryption |
 
 /** Equal settings have equal texts, which are ASCII. */
 export function encodeSettings(settings: Settings): string {
-  const changed = differingOptions(settings, OMITTED_SETTINGS).map((option) => [option, settings[option]]);
-  return JSON.stringify({ version: VERSION, ...Object.fromEntries(changed) });
+  const changed = OPTIONS.filter((option) => differs(option, settings, OMITTED_SETTINGS));
+  const entries = changed.map((option) => [option, settings[option]]);
+  return JSON.stringify({ version: VERSION, ...Object.fromEntries(entries) });
 }
 
 /** Most workers of most types have the same settings. */
@@ -143,7 +144,11 @@ function isValid(option: string, value: unknown): value is SettingValue {
 
 /** Returns the options of `settings` that have another value in `other`. */
 export function differingOptions(settings: Settings, other: Settings): string[] {
-  return OPTIONS.filter((option) => option in settings && settings[option] !== other[option]);
+  return OPTIONS.filter((option) => !(option in FIXED_SETTINGS) && differs(option, settings, other));
+}
+
+function differs(option: string, settings: Settings, other: Settings): boolean {
+  return option in settings && settings[option] !== other[option];
 }
 
 export type FinishedState = keyof KeepMsByState;

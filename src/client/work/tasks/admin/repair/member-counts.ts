@@ -1,14 +1,14 @@
-/** Counts the members of a group that a process of 0.11 has ended, or that were deleted from a full store. */
-import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
-import type { Store } from "../../../connection/store.ts";
-import type { OperationContext } from "../../../context/operation-context.ts";
-import { readKeys, readNamed } from "../../../kv/multi-read.ts";
-import { comparison } from "../../../kv/requests.ts";
-import { commitAll } from "../../storage/bulk.ts";
-import { keysOf } from "../format/child-outcome.ts";
-import { decodeRecord, isOpenValue } from "../format/task/format.ts";
-import { type Group, memberIdAt, recountOps } from "../format/task/group-format.ts";
-import { unfinishedOp } from "../store/steps/groups.ts";
+/** Counts the members of a group that were deleted from a full store, or that a legacy process has ended. */
+import type { ByteString, KeyValue } from "../../../../../shared/wire/kv.ts";
+import type { Store } from "../../../../connection/store.ts";
+import type { OperationContext } from "../../../../context/operation-context.ts";
+import { readKeys, readNamed } from "../../../../kv/multi-read.ts";
+import { comparison } from "../../../../kv/requests.ts";
+import { commitAll } from "../../../storage/bulk.ts";
+import { keysOf } from "../../format/child-outcome.ts";
+import { decodeRecord, isOpenValue } from "../../format/task/format.ts";
+import { type Group, memberIdAt, recountOps } from "../../format/task/group-format.ts";
+import { unfinishedOp } from "../../store/steps/groups.ts";
 
 const MEMBERS_PER_PAGE = 64;
 
