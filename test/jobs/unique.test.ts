@@ -1,6 +1,9 @@
 /** Tests the submit option `unique`. `unique.integration.test.ts` has the endings, starts and races. */
 import assert from "node:assert/strict";
-import { FINISHED, fail, markers, STARTED, scenario, work } from "./unique-cases.ts";
+import { inspect } from "node:util";
+import { PATHS } from "../../src/client/work/tasks/format/steps/step-format.ts";
+import { addClient } from "./program.ts";
+import { FINISHED, fail, hang, markers, STARTED, scenario, work } from "./unique-cases.ts";
 
 scenario('"finished" holds through a run, a backoff, a wait and a continuation', async ({ q, sleep }) => {
   const type = q.tasks.type("t", { retry: () => 1_000 });
@@ -92,3 +95,61 @@ scenario("unsupported combinations are refused with a remedy", async ({ q }) => 
     await assert.rejects(call, { message });
   assert.equal(await q.kv.count({ prefix: "task/t//t/" }), 0);
 });
+
+scenario(
+  "cancel() frees the key of a running task, whose end leaves its successor's key alone",
+  async ({ q, sleep }) => {
+    const type = q.tasks.type("t");
+    work(type, (input) => sleep(input), { concurrency: 2 });
+    const first = await type.submit(5_000, FINISHED);
+    await sleep(100);
+    await first.cancel();
+    const second = await type.submit(60_000, FINISHED);
+    await assert.rejects(first.result(), { code: "TASK_CANCELLED" });
+    assert.deepEqual([second.duplicate, (await type.submit(0, FINISHED)).id], [false, second.id]);
+  },
+);
+
+scenario("a cancelled workflow holds its key until its cleanups have ended", async ({ q, sleep }) => {
+  const type = q.tasks.type("t");
+  work(type, async (_, task) => {
+    task.onCancel("destroy", () => sleep(5_000));
+    await task.step("create", () => sleep(1_000));
+  });
+  const first = await type.submit(1, FINISHED);
+  await sleep(100);
+  await first.cancel();
+  assert.equal((await type.submit(2, FINISHED)).id, first.id);
+  await assert.rejects(first.result(), { code: "TASK_CANCELLED" });
+  assert.equal((await type.submit(3, FINISHED)).duplicate, false);
+});
+
+for (const hasSteps of [false, true]) {
+  scenario(
+    `a workflow whose key is freed registers no cleanup, with${hasSteps ? "" : "out"} steps`,
+    async ({ q, sleep }, world) => {
+      const [type, worker, calls] = [q.tasks.type("t"), addClient(world), [] as string[]];
+      const { store } = worker;
+      const [txn, gate] = [store.txn.bind(store), Promise.withResolvers<void>()];
+      // The cancellation overtakes the write of the registration.
+      store.txn = async (request, options) => {
+        if (inspect(request, { depth: null }).includes(PATHS.cleanups)) await gate.promise;
+        return await txn(request, options);
+      };
+      const first = await type.submit("old", FINISHED);
+      work(worker.q.tasks.type("t"), async (name, task) => {
+        if (hasSteps) await task.step("check", () => undefined);
+        task.onCancel("destroy", () => void calls.push(`destroy ${name}`));
+        await task.step("create", () => void calls.push(`create ${name}`));
+      });
+      await sleep(500);
+      assert.equal((await first.status()).state, "running");
+      await first.cancel();
+      const second = await type.submit("new", FINISHED);
+      gate.resolve();
+      await second.result();
+      await assert.rejects(first.result(), { code: "TASK_CANCELLED" });
+      assert.deepEqual(calls, ["create new"]);
+    },
+  );
+}

@@ -1,4 +1,7 @@
 /** The rules about what a client reads: counts agree with the tasks, and each task says why it waits or has failed. */
+import { namePrefix } from "../../../../src/client/kv/names.ts";
+import { prefixEnd, rangeRequest } from "../../../../src/client/kv/requests.ts";
+import { TaskKeys } from "../../../../src/client/work/tasks/format/task/keys.ts";
 import type { TaskDetails, TaskSummary } from "../../../../src/index.ts";
 import { except, type Operator, UNFINISHED } from "./operator.ts";
 import { SHORT_KEEP_MS } from "./options.ts";
@@ -26,7 +29,7 @@ export async function audit(operator: Operator): Promise<void> {
         ...(await Array.fromAsync(counts(type, tasks))),
         ...(await Array.fromAsync(statuses(type, tasks))),
         ...outcomes(trial, name, tasks),
-        ...heldKeys(operator, tasks),
+        ...heldKeys(operator, tasks, await cancelling(operator, name, tasks)),
       ];
       if (revision === keyspace.revision)
         for (const [kind, detail] of problems) trial.report(kind, `${name}: ${detail}`);
@@ -94,20 +97,32 @@ function* outcomes(trial: Trial, type: string, tasks: readonly TaskSummary[]): G
   }
 }
 
+/** Returns the IDs of the tasks that have a cancellation request. */
+async function cancelling({ observer }: Operator, type: string, tasks: readonly TaskSummary[]): Promise<Set<string>> {
+  const keys = new TaskKeys(namePrefix("task", type));
+  const { kvs } = await observer.store.range(rangeRequest(keys.signals, { rangeEnd: prefixEnd(keys.signals) }));
+  return new Set(tasks.map(({ id }) => id).filter((id) => kvs.some(({ key }) => key === keys.cancellation(id))));
+}
+
 /** Checks the limits that also count tasks which are not running. */
-function* heldKeys({ trial, fleet }: Operator, tasks: readonly TaskSummary[]): Generator<Problem> {
+function* heldKeys(
+  { trial, fleet }: Operator,
+  tasks: readonly TaskSummary[],
+  cancelled: Set<string>,
+): Generator<Problem> {
   const { holdWhileWaiting, concurrency = Infinity } = trial.settings.type.perKey ?? {};
   const started = tasks.filter(({ stage, key }) => holdWhileWaiting && key && stage === "suspended");
   for (const [key, { length }] of Map.groupBy(started, ({ type, key }) => `${type}/${key}`)) {
     if (length > concurrency && !fleet.limits.overridden.has(key))
       yield ["limits: the slots held while waiting", `${length} tasks of ${key}`];
   }
-  // A retried task runs without its unique key.
+  // A retried task runs without its unique key, and a cancellation frees it.
   const open = new Set(
     tasks.flatMap(({ id, state }) => (UNFINISHED.some((each) => each === state) && !trial.hastened.has(id) ? id : [])),
   );
   const holders = trial.families.filter(
-    ({ task, options }) => task && open.has(task.id) && options.unique?.until === "finished" && !options.queueMs,
+    ({ task, options }) =>
+      task && open.has(task.id) && !cancelled.has(task.id) && options.unique?.until === "finished" && !options.queueMs,
   );
   for (const [key, group] of Map.groupBy(holders, ({ options }) => options.unique?.key)) {
     if (new Set(group.map(({ task }) => task?.id)).size > 1) yield ["limits: two tasks hold a unique key", `${key}`];

@@ -44,7 +44,7 @@ import { encodeLimitKey } from "./task/keys.ts";
 import { indexOps } from "./task/labels.ts";
 import { generationOf, splitValue } from "./task/large-value.ts";
 import { encodeJson, MAX_LISTED_WAITS, needsMailbox, type OpenRecord, type TaskLocation } from "./task/record.ts";
-import { takeKeyOp } from "./unique-marker.ts";
+import { freeOnCancelOp, takeKeyOp } from "./unique-marker.ts";
 
 const UNCLAIMED = ["dependencies", "delay", "limits", "queue"] as const;
 /** A shorter wait is not carried through a key's backlog, so that a punctual worker moves the message unchanged. */
@@ -105,8 +105,14 @@ function writesOf(space: KeySpace, task: Task, event: TaskEvent, now: number): W
   if (record?.state !== "open") return null;
   if (event.type === "finish") return finish(space, task, record, event, now);
   if (event.type === "unreadable") return unreadable(space, task, record, event, now);
-  if (event.type === "requestCancellation") return { success: [putOp(space.keys.cancellation(id), record.messageId)] };
+  if (event.type === "requestCancellation") return requestCancellation(space, id, record);
   return message === undefined ? null : new OpenTask(space, task, record, message, now).apply(event);
+}
+
+function requestCancellation({ keys }: KeySpace, id: string, record: OpenRecord): Writes {
+  const success = [putOp(keys.cancellation(id), record.messageId)];
+  if (record.unique !== undefined) success.push(freeOnCancelOp(keys, id, record, record.unique));
+  return { success };
 }
 
 function submit(space: KeySpace, task: Task, event: Submission, now: number): Writes | null {

@@ -1,12 +1,13 @@
 /**
- * The marker of a unique key names the last task that took it. A submission writes it, and the task's ending deletes it.
+ * The marker of a unique key names the last task that took it. A submission writes it, and the task's ending or cancellation deletes it.
  * The task's own keys decide whether the key is held, so a marker that outlasts its task blocks nothing.
  */
-import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import { decodeJson } from "../../../kv/codec.ts";
 import { identifier } from "../../../kv/names.ts";
-import { comparison, deleteOp, putOp } from "../../../kv/requests.ts";
+import { comparison, deleteOp, isAbsent, putOp } from "../../../kv/requests.ts";
 import type { KeySpace } from "./stage.ts";
+import { PATHS } from "./steps/step-format.ts";
 import { cancels, decodeRecord, isRecordOf } from "./task/format.ts";
 import type { TaskKeys } from "./task/keys.ts";
 import { encodeJson, type TaskLocation, type UniqueKey } from "./task/record.ts";
@@ -38,10 +39,22 @@ export function takeKeyOp(keys: TaskKeys, id: string, { messageId }: TaskLocatio
   return putOp(keys.uniqueMarker(unique.name), encodeMarker(id, messageId, unique));
 }
 
-/** Deletes a task's marker, unless a later task has taken its key. */
-export function freeKeyOp(keys: TaskKeys, id: string, { messageId }: TaskLocation, unique: UniqueKey): RequestOp {
+/** Deletes a task's marker, unless a later task has taken its key, or one of the `conditions` fails. */
+export function freeKeyOp(
+  keys: TaskKeys,
+  id: string,
+  { messageId }: TaskLocation,
+  unique: UniqueKey,
+  ...conditions: readonly Compare[]
+): RequestOp {
   const [key, value] = [keys.uniqueMarker(unique.name), encodeMarker(id, messageId, unique)];
-  return { type: "txn", request: { compare: [comparison(key, { value })], success: [deleteOp(key)], failure: [] } };
+  const compare = [comparison(key, { value }), ...conditions];
+  return { type: "txn", request: { compare, success: [deleteOp(key)], failure: [] } };
+}
+
+/** A task with cleanup steps keeps its key until it ends, because they could undo the work of its successor. */
+export function freeOnCancelOp(keys: TaskKeys, id: string, location: TaskLocation, unique: UniqueKey): RequestOp {
+  return freeKeyOp(keys, id, location, unique, isAbsent(keys.steps(id) + PATHS.cleanups));
 }
 
 /** Returns the keys that `holdsKey` needs, at most four. */

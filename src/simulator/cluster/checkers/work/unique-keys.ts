@@ -2,6 +2,7 @@
  * Checks that a unique key never has two holders, that a submission is dropped only for a task that held its key during
  * the call, and that no marker outlasts its task. Holders are derived from records, claims and runs, not from the markers.
  */
+import { TaskKeys } from "../../../../client/work/tasks/format/task/keys.ts";
 import type { Coverage } from "../../coverage.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
@@ -16,6 +17,7 @@ type Commit = KeyLifetime["created"];
 interface UniqueTask extends Pick<UniqueSubmission, "id" | "until"> {
   readonly created: Commit;
   readonly claimed: Commit | undefined;
+  /** Its ending, or the earlier request to cancel it. These tasks have no cleanups. */
   readonly ended: Commit | undefined;
 }
 
@@ -54,11 +56,14 @@ export function checkUniqueKeys(
 function tasksOf(calls: readonly UniqueSubmission[], reference: ReferenceHistory): readonly UniqueTask[] {
   const [histories, purged] = [taskHistories(reference), purgedTasks(reference)];
   const claims = lifetimesUnder(reference, `${PREFIX}c/`);
+  const requests = lifetimesUnder(reference, `${new TaskKeys(PREFIX).signals}z/`);
   const tasks = calls.flatMap(({ id, until }) => {
     const [created, finished] = histories.get(`${UNIQUE_TYPE} ${id}`)?.records ?? [];
     if (created === undefined) return [];
     const claimed = claims.find(({ key }) => key.endsWith(`/${created.token}`))?.created;
-    return [{ id, until, created, claimed, ended: finished ?? purged.find((task) => task.id === id)?.deleted }];
+    const cancelled = requests.find(({ first }) => first === created.token)?.created;
+    const ended = cancelled ?? finished ?? purged.find((task) => task.id === id)?.deleted;
+    return [{ id, until, created, claimed, ended }];
   });
   return tasks.sort((a, b) => a.created.revision - b.created.revision);
 }

@@ -8,12 +8,13 @@ import { OperationContext } from "../../../../context/operation-context.ts";
 import type { Refusal } from "../../../../context/unavailable.ts";
 import { decodeJson } from "../../../../kv/codec.ts";
 import { byKey } from "../../../../kv/multi-read.ts";
-import { getOp, rangeRequest } from "../../../../kv/requests.ts";
+import { comparison, getOp, rangeRequest } from "../../../../kv/requests.ts";
 import { actionOf, type Facts } from "../../../handlers/attempts/life-cycle.ts";
 import type { Verdict } from "../../../handlers/outages/outage.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
 import { hiddenPartition, isHidden, visiblePartition } from "../../../queue/store/layout.ts";
 import { cancelChildrenIn } from "../../admin/changes/cancel.ts";
+import { taskCancelled } from "../../format/errors.ts";
 import type { Change, Finishing, TaskEvent } from "../../format/events.ts";
 import type { OptionalKey, Task } from "../../format/stage.ts";
 import { encodeCleanups, failedCleanupsIn } from "../../format/steps/cleanup-marker.ts";
@@ -314,7 +315,28 @@ export class ClaimedTask {
     return this.#log;
   }
 
-  async #writeSteps(operations: readonly RequestOp[]): Promise<void> {
+  #writeSteps(operations: readonly RequestOp[]): Promise<void> {
+    const mayLoseKey = this.delivery.value.unique?.until === "finished" && !this.hasCleanups;
+    return mayLoseKey ? this.#writeBeforeCleanups(operations) : this.#commitSteps(operations);
+  }
+
+  /**
+   * A cancellation has freed the unique key of a task without cleanup steps. If this worker has not seen it yet, the task
+   * must neither get one, which could undo the work of its successor, nor start the step that it would undo.
+   */
+  async #writeBeforeCleanups(operations: readonly RequestOp[]): Promise<void> {
+    const { keys } = this.#typeContext;
+    const { claim, messageId, value } = this.delivery;
+    const key = keys.steps(value.id) + PATHS.cleanups;
+    const marker = operations.find((op) => op.type === "put" && op.request.key === key);
+    if (marker === undefined) return await this.#commitSteps(operations);
+    const isCancelled = comparison(keys.cancellation(value.id), { value: messageId });
+    const guarded: RequestOp = { type: "txn", request: { compare: [isCancelled], success: [], failure: [marker] } };
+    await this.#commitSteps(operations.with(operations.indexOf(marker), guarded));
+    if ((await claim.read(rangeRequest(key))).length === 0) throw taskCancelled(value.id);
+  }
+
+  async #commitSteps(operations: readonly RequestOp[]): Promise<void> {
     const { delivery } = this;
     if (this.#hasSteps) return operations.length === 0 ? undefined : await delivery.write(operations);
     const { success } = this.#changeOf({ type: "beginSteps" });
