@@ -126,6 +126,7 @@ function masked(write) {
     .replace(/\b[\da-f]{12}\//g, "<time>/")
     .replace(/( leased [\da-f]{16})\.\d+$/, "$1.<number>")
     .replace(/\b\d{12,13}\b/g, "0")
+    .replace(',"hasErrorSpace":true', "") // 0.12 does not store it.
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
 }
 

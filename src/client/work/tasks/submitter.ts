@@ -416,7 +416,7 @@ function jobOf(
   input: unknown,
   options: SubmitOptions,
   typeOptions: AnyTaskOptions,
-  { trace, parent, isSpawned, scheduledAt }: ChildOrigin & Pick<Job, "trace" | "scheduledAt"> = {},
+  { trace, parent, isSpawned, hasErrorSpace, scheduledAt }: ChildOrigin & Pick<Job, "trace" | "scheduledAt"> = {},
 ): Job {
   const { queueMs, key, after = [] } = options;
   // A task that must not be repeated keeps that limit, whatever its workers have.
@@ -435,6 +435,7 @@ function jobOf(
     joins: after.length > 0 ? true : undefined,
     parent,
     isSpawned,
+    hasErrorSpace,
     scheduledAt,
   };
 }

@@ -26,6 +26,8 @@ export class Replay {
   readonly #expected: Set<Step>;
   /** The position of the last result that the handler has got. */
   lastResult = 0;
+  /** How many children the handler has called or spawned, stored ones included. */
+  childCalls = 0;
   /** How many calls the handler has made since. */
   #callsSince = 0;
   readonly #branchMessages: BranchMessages;
@@ -108,6 +110,7 @@ export class Replay {
     const found = this.#uncalled.get(path);
     this.#uncalled.delete(path);
     this.#callsSince += 1;
+    if (kind === "call") this.childCalls += 1;
     this.#firstMessage = this.#branchMessages.onCall(identity);
     if (found !== undefined) this.#expected.delete(found);
     if (found !== undefined && found.finished === undefined) this.#remaining.delete(found);

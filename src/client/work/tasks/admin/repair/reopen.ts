@@ -69,6 +69,7 @@ export async function reopen(
     joins,
     parent,
     isSpawned: history.isSpawned,
+    hasErrorSpace: history.hasErrorSpace,
     run,
     scheduledAt,
     hasSteps,

@@ -81,6 +81,8 @@ export interface Job {
   readonly parent?: TaskReference | undefined;
   /** Set for a child of `spawn`. A legacy worker neither stores nor retains it, and a child without it counts as one of `call`. */
   readonly isSpawned?: true | undefined;
+  /** Set for a child whose parent gets as large a copy of its error as of a step's. */
+  readonly hasErrorSpace?: true | undefined;
   /** After a retry or a continuation: what the keys of the steps are derived from, in place of the message ID. */
   readonly run?: string | undefined;
   /** When the occurrence of its schedule was due or was triggered, in Unix milliseconds. */
@@ -90,7 +92,7 @@ export interface Job {
 }
 
 /** What ties a child to its parent. */
-export type ChildOrigin = Pick<Job, "parent" | "isSpawned">;
+export type ChildOrigin = Pick<Job, "parent" | "isSpawned" | "hasErrorSpace">;
 
 /**
  * The data retained for inspecting and retrying a task; see `../endings.ts`. A legacy record has none.
@@ -120,6 +122,7 @@ export interface History {
   readonly parent?: TaskReference | undefined;
   /** See `Job`. */
   readonly isSpawned?: true | undefined;
+  readonly hasErrorSpace?: true | undefined;
   /** Retained for failed tasks; see `Job`. */
   readonly run?: string | undefined;
   /** See `Job`. */
@@ -262,7 +265,20 @@ export function fittingPrefix(messages: readonly KeyValue[]): readonly KeyValue[
 
 /** The part of a history that comes from the task's message. */
 export function historyOfJob(job: Job, submittedAt: number, priority: number): History {
-  const { key, labels, attempts, trace, parent, isSpawned, run, scheduledAt } = job;
+  const { key, labels, attempts, trace, parent, isSpawned, hasErrorSpace, run, scheduledAt } = job;
   const input = job.input === undefined ? "" : storedText(job.input);
-  return { input, submittedAt, priority, key, labels, attempts, trace, parent, isSpawned, run, scheduledAt };
+  return {
+    input,
+    submittedAt,
+    priority,
+    key,
+    labels,
+    attempts,
+    trace,
+    parent,
+    isSpawned,
+    hasErrorSpace,
+    run,
+    scheduledAt,
+  };
 }

@@ -15,6 +15,7 @@ import { withDelay } from "../../store/options/options.ts";
 import { rejectUnique } from "../../store/options/unique-options.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import type { ChildOptions } from "../context.ts";
+import type { Replay } from "../replay.ts";
 import type { Actions, Call, StepCalls } from "../run-parts.ts";
 import { warnChildNeedsSlot } from "../step-warnings.ts";
 import type { ChildHandle, RunningStep } from "../workflow-context.ts";
@@ -25,6 +26,7 @@ import { type AttemptRunner, runAttempts } from "./step-retries.ts";
 
 export interface ChildRunner extends AttemptRunner, Pick<StepCalls, "call" | "onError"> {
   readonly pending: Pick<PendingCalls, "lockAround" | "isOnly">;
+  readonly replay: Pick<Replay, "isBehind" | "childCalls">;
   readonly mayStay: boolean;
   wait(step: Step, call: Call): void;
   trackSubmission(submission: Promise<unknown>): void;
@@ -38,6 +40,8 @@ interface ChildArguments {
 }
 
 const STARTED_CHILD: Spec<ChildOptions> = { ...CHILD, delayMs: waitLimit };
+/** A parent reads the outcomes of all its children at once, so only the first ones may have large errors. */
+const CHILDREN_WITH_LARGE_ERRORS = 64;
 
 /** @param onSubmitted gets undefined if the submission was refused */
 export function callChild(
@@ -47,6 +51,7 @@ export function callChild(
 ): Promise<unknown> {
   const isSpawned = onSubmitted !== undefined;
   const method = isSpawned ? "spawn" : "call";
+  const hasErrorSpace = runner.replay.childCalls < CHILDREN_WITH_LARGE_ERRORS;
   let type: ChildType;
   let options: ChildOptions | undefined;
   const start = async (step: Step, call: Call): Promise<void> => {
@@ -56,7 +61,14 @@ export function callChild(
     call.notBefore = options?.runAt?.getTime() ?? step.startedAt + (options?.delayMs ?? 0);
     // The children of a fan-out take the queue, which spreads them over the workers.
     const startsLocally = (): boolean => runner.pending.isOnly(call.promise) && runner.mayStay;
-    const starting = startChild(runner.parts, step, { type, input, options: options ?? {}, isSpawned, startsLocally });
+    const starting = startChild(runner.parts, step, {
+      type,
+      input,
+      options: options ?? {},
+      isSpawned,
+      hasErrorSpace,
+      startsLocally,
+    });
     runner.trackSubmission(starting);
     // A cached run retains its open calls, and their inputs do not count toward its size.
     input = undefined;

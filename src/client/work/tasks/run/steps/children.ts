@@ -66,6 +66,8 @@ interface Submission {
   readonly input: unknown;
   readonly options: ChildOptions;
   readonly isSpawned: boolean;
+  /** See `Job`. */
+  readonly hasErrorSpace: boolean;
   /** Whether the child may start in this process. Ask only once the handler has had time to await it or make other calls. */
   readonly startsLocally: () => boolean;
 }
@@ -153,12 +155,16 @@ function failedWith(step: Step, { id }: TaskReference, record: FinishedRecord | 
 async function submit(
   parent: Parent,
   started: Step,
-  { type, input, options, isSpawned, startsLocally }: Submission,
+  { type, input, options, isSpawned, hasErrorSpace, startsLocally }: Submission,
 ): Promise<Started> {
   const { typeContext, delivery, log } = parent;
   const child = { type: type.typeContext.type, id: idempotencyKey(started) };
   const step = { ...started, child };
-  const origin = { parent: { type: typeContext.type, id: delivery.value.id }, isSpawned: isSpawned || undefined };
+  const origin = {
+    parent: { type: typeContext.type, id: delivery.value.id },
+    isSpawned: isSpawned || undefined,
+    hasErrorSpace: hasErrorSpace || undefined,
+  };
   const inherited = labels({ ...delivery.value.labels, ...options.labels }, "task.call", "labels, with the parent's,");
   const isWritten = await log.writeWith(step, (success) =>
     type.submit(input, { ...options, labels: inherited, id: child.id }, origin, {

@@ -9,11 +9,11 @@ export function childFailureOf(
   { typeContext }: TaskWorkerParts,
   parentType: string,
   error: unknown,
+  hasErrorSpace = false,
 ): Finishing["failure"] {
   // The parent may first read the error in another build, and its type may be the only one that lists the class.
   const catalogs = [typeContext.namedErrorsOf(parentType) ?? [], typeContext.errors].flat();
-  // Never `large`, because a parent reads the outcomes of all its children at once.
-  const { thrown } = failureOf(error, "full", catalogs, typeContext.codec.classes);
+  const { thrown } = failureOf(error, hasErrorSpace ? "large" : "full", catalogs, typeContext.codec.classes);
   const cause = typeContext.codec.cipher.storeError(toTaskError(error), thrown);
   return { cause, thrownCause: cause.isEncrypted ? undefined : thrown };
 }

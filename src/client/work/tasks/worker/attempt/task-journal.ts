@@ -99,7 +99,8 @@ export class TaskJournal {
     if (errors.at(-1)?.attempt === attempt) return;
     const error = this.#parts.typeContext.codec.cipher.storeError(toTaskError(thrown));
     this.history.errors = withFailure(errors, { attempt, startedAt, failedAt, error });
-    if (value.parent !== undefined) this.failure = childFailureOf(this.#parts, value.parent.type, thrown);
+    if (value.parent !== undefined)
+      this.failure = childFailureOf(this.#parts, value.parent.type, thrown, value.hasErrorSpace);
   }
 
   /** @param isByDeploy whether the cause is known to last, so that it is reported at its first occurrence */
