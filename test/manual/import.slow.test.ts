@@ -23,7 +23,9 @@ test("the import is cancelled, runs to its end, and retries its failed rows", as
   assert.match(stdout, /^Cancelled: \d+ done, \d failed, [1-9]\d* cancelled of 100$/m);
   assert.deepEqual(stdout.slice(stdout.indexOf("Finished")).match(/^\S.*/gm), [
     "Finished: 95 done, 5 failed, 0 cancelled of 100",
-    ...[20, 40, 60, 80, 100].map((row) => `Failed: NonRetryableError: P${row}: unknown category garden`),
+    ...[20, 40, 60, 80, 100].map(
+      (row) => `Failed: NonRetryableError: line ${row + 1}, P${row}: unknown category garden`,
+    ),
     "Added the category, and retried 5 rows",
     "Finished: 100 done, 0 failed, 0 cancelled of 100",
     "The shop has 100 products",
