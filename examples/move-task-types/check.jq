@@ -7,9 +7,9 @@ def refuse($problem): "\($problem)\nUsage: jq -nr -f check.jq BACKUP --args TYPE
 
 def moves: IN($ARGS.positional[]);
 
-# The types of the parent, children and dependencies that a key of a task names.
+# The types of the parent, children and dependencies that a key of a task or a group names.
 def related($path):
-  if $path | test("^(t|n|g/j|e)/|^steps/[^/]+/s/") | not then empty
+  if $path | test("^(t|n|g/j|e|groups)/|^steps/[^/]+/s/") | not then empty
   else .value | @base64d | split("\n")[0] // "{}" | fromjson
     | if type == "array" then .[] else (., .history) | (.parent, .child, .after[]?) end
     | .type? // empty

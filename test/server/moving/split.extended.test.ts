@@ -247,6 +247,26 @@ for (const [kind, { skip, connect: open, start }] of Object.entries(KINDS)) {
     assert.deepEqual(effects.map((effect) => String(effect.split("@")[0])).sort(), expected.sort());
   });
 
+  test(`on ${kind}, the procedure does not separate a parent from its members`, { skip }, async (t) => {
+    const { split, check, backups } = scripts(t);
+    const [from, to] = [await start(t), await start(t)];
+    {
+      await using q = await open(from.url);
+      const imports = q.tasks.define("import", async (_, task) => {
+        const rows = task.group("rows", q.tasks.type("row"));
+        await rows.add("page", () => [{ input: 1 }]);
+        await rows.settled();
+      });
+      await using _ = imports.start();
+      await untilSuspended(await imports.submit(null));
+    }
+    const { code, stderr } = await split([from.url, to.url, "import"]);
+    assert.equal(code, 1);
+    assert.ok(stderr.endsWith(`${related("import", "row")}\n`), stderr);
+    assert.deepEqual(await check(backups()[0], "row"), [related("import", "row")]);
+    assert.deepEqual(await check(backups()[0], "import", "row"), []);
+  });
+
   test(`on ${kind}, the procedure deletes nothing from a store that is still in use`, { skip }, async (t) => {
     const { split } = scripts(t);
     const [from, to] = [await start(t), await start(t)];
