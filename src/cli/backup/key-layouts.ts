@@ -50,7 +50,7 @@ export function counterPartsOf({ key, value }: SavedKey): ByteString | null {
 
 /** Returns the key of the task record that a debounce marker names, or null for any other key. */
 export function debouncedRecordOf({ key, value }: SavedKey): ByteString | null {
-  const prefix = /^(task\/.+\/\/)debounce\/[^/]+$/s.exec(key)?.[1];
+  const prefix = /^(task\/.+\/\/)debounce\/[^/]+(?:\/collect)?$/s.exec(key)?.[1];
   // The value is a generated ID as a JSON string, and needs no escaping.
   return prefix === undefined ? null : `${prefix}t/${value.slice(1, -1)}`;
 }

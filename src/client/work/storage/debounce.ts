@@ -5,7 +5,7 @@
  * A client writes one submission per key at a time. Of those that wait meanwhile it writes only the last, which would
  * replace the others anyway. This keeps their order, and they do not contend for the marker.
  */
-import { invalidArgument, MISPLACED, nested, type Rule, required } from "../../../shared/arguments/check.ts";
+import { invalidArgument, MISPLACED, nested, type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import { currentTrace } from "../../../shared/tracing/context.ts";
@@ -29,11 +29,16 @@ export interface DebounceOptions {
   readonly windowMs: number;
 }
 
-export const debounceOptions: Rule = nested<DebounceOptions>({
+export const debouncePeriod: Rule = (ms, call, name) => delay(is.positiveDuration(ms, call, name), call, name);
+
+const ONLY_TASKS = "only tasks have this option; submit a task instead";
+
+export const DEBOUNCE: Spec<DebounceOptions> = {
   key: required(identifier),
-  windowMs: required((ms, call, name) => delay(is.positiveDuration(ms, call, name), call, name)),
-  [MISPLACED]: { id: "use debounce.key", ttl: "use debounce.windowMs" },
-});
+  windowMs: required(debouncePeriod),
+  [MISPLACED]: { id: "use debounce.key", ttl: "use debounce.windowMs", maxwaitms: ONLY_TASKS, collect: ONLY_TASKS },
+};
+export const debounceOptions: Rule = nested(DEBOUNCE);
 
 /** Covers the latency of the write, and differences between the clocks of clients. */
 const MARKER_MARGIN_MS = 60_000;
@@ -102,6 +107,10 @@ export function delayOf({ debounce, delayMs = 0 }: DebouncedOptions): number {
   return Math.max(debounce.windowMs, delayMs);
 }
 
+export function markerKeyOf(layout: Layout, { debounce }: DebouncedOptions): ByteString {
+  return layout.debounceMarker(keyPart(debounce.key, "a debounce key"));
+}
+
 /** @param write commits the submission, or returns null if one of its comparisons failed */
 export function debounced(
   { store, layout, debounces: byKey }: DebounceTarget,
@@ -109,7 +118,7 @@ export function debounced(
   write: Submission["write"],
   ctx: OperationContext,
 ): Promise<Debounced> {
-  const key = layout.debounceMarker(keyPart(options.debounce.key, "a debounce key"));
+  const key = markerKeyOf(layout, options);
   const waiting = byKey.get(key) ?? [];
   const submission: Submission = {
     ...Promise.withResolvers<Debounced>(),
@@ -138,7 +147,7 @@ async function writeAll(store: Store, key: ByteString, waiting: Submission[], on
     const earlier = waiting.splice(0);
     last.isWriting = true;
     try {
-      const { id, isCollapsed } = await last.inTrace(writeOne.bind(null, store, key, last));
+      const { id, isCollapsed } = await last.inTrace(writeDebounced.bind(null, store, key, last));
       for (const [at, { resolve }] of [...earlier, last].entries()) resolve({ id, isCollapsed: isCollapsed || at > 0 });
     } catch (error) {
       last.reject(error);
@@ -150,7 +159,12 @@ async function writeAll(store: Store, key: ByteString, waiting: Submission[], on
   onIdle();
 }
 
-async function writeOne(store: Store, key: ByteString, { options, write, ctx }: Submission): Promise<Debounced> {
+/** Repeats `write` with the current marker at `key`, until its comparisons hold. */
+export async function writeDebounced(
+  store: Store,
+  key: ByteString,
+  { options, write, ctx }: Pick<Submission, "options" | "write" | "ctx">,
+): Promise<Debounced> {
   const delayMs = delayOf(options);
   // Rounding up keeps the number of leases small if the delays vary.
   const leases = sharedLeases(

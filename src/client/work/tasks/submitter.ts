@@ -20,9 +20,11 @@ import type { JointOps } from "../queue/send/joint-send.ts";
 import type { Claim } from "../queue/store/claim.ts";
 import type { ExtraOps, MessageLocation } from "../queue/store/new-message.ts";
 import type { OwnerSendOptions } from "../queue/store/send-options.ts";
-import { type DebouncedOptions, rejectDebounceInTransaction, rejectDebounceWithId } from "../storage/debounce.ts";
+import { rejectDebounceInTransaction, rejectDebounceWithId } from "../storage/debounce.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
-import { submitDebounced } from "./admin/changes/debounced-submit.ts";
+import { checkItems } from "./admin/changes/collected-input.ts";
+import { submitCollected } from "./admin/changes/collected-submit.ts";
+import { type DebouncedSubmission, submitDebounced } from "./admin/changes/debounced-submit.ts";
 import { namesItself, requireDuplicate, warnAboutCycle } from "./admin/changes/dependency-cycles.ts";
 import { stagedQueueTimeout, startQueueTimeout } from "./admin/changes/queue-timeouts.ts";
 import { submitUnique } from "./admin/changes/unique-submit.ts";
@@ -36,6 +38,7 @@ import type { ChildOrigin, Job } from "./format/task/record.ts";
 import { TaskHandle } from "./handle.ts";
 import type { JointTask } from "./run/steps/children.ts";
 import type { DirectWait } from "./store/direct-waits.ts";
+import { checkDebounce } from "./store/options/debounce-options.ts";
 import {
   type AnyTaskOptions,
   SUBMIT,
@@ -102,7 +105,7 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     call = "tasks.submit",
   ): Promise<TaskHandle<Out, In, Messages>> {
     options = checkSubmission(call, options, !("success" in extraOps), this.#now);
-    const stored = this.#store(call, input);
+    const stored = this.#store(call, input, options);
     if (this.#options.schema !== undefined) await this.#validate(call, stored);
     if (input instanceof StoredInput && "success" in extraOps) return await this.#submitCopy(stored, options, extraOps);
     try {
@@ -197,7 +200,8 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     const callOf = (at: number): string => `tasks.submitAll: tasks[${at}]`;
     const checked = tasks.map(({ input, ...own }, at): CheckedTask => {
       const call = callOf(at);
-      return { own: checkSubmission(call, own, staging !== undefined, this.#now), input: this.#store(call, input) };
+      own = checkSubmission(call, own, staging !== undefined, this.#now);
+      return { own, input: this.#store(call, input, own) };
     });
     for (const [at, task] of checked.entries()) {
       if (this.#options.schema !== undefined) await this.#validate(callOf(at), task.input);
@@ -273,8 +277,11 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     return this.#typeContext.store.clock.wallClock();
   }
 
-  #store(call: string, input: In): unknown {
-    return this.#typeContext.codec.storeTaskInput(input, call);
+  #store(call: string, input: In, { debounce }: SubmitOptions = {}): unknown {
+    const { codec } = this.#typeContext;
+    const stored = codec.storeTaskInput(input, call);
+    if (debounce?.collect !== undefined) checkItems(call, codec, stored, debounce.collect.maxItems);
+    return stored;
   }
 
   /** Validates a stored input as the worker will receive it, after decoding. */
@@ -322,10 +329,13 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     return new TaskHandle(this.#typeContext, id, !isNew);
   }
 
-  async #debounce(submitted: Job, given: SubmitOptions & DebouncedOptions): Promise<TaskHandle<Out, In, Messages>> {
+  async #debounce(job: Job, options: DebouncedSubmission["options"]): Promise<TaskHandle<Out, In, Messages>> {
     const typeContext = this.#typeContext;
-    using ctx = clusterContext(typeContext.store, tryOnceIfZeroTimeout(given));
-    const { id, isCollapsed } = await submitDebounced(typeContext, submitted, given, this.#enqueueWithin(ctx), ctx);
+    using ctx = clusterContext(typeContext.store, tryOnceIfZeroTimeout(options));
+    const submission = { typeContext, job, options, enqueue: this.#enqueueWithin(ctx), ctx };
+    const { id, isCollapsed } = await (options.debounce.collect === undefined
+      ? submitDebounced(submission)
+      : submitCollected({ ...submission, validate: (stored) => this.#validate("tasks.submit", stored) }));
     return new TaskHandle(typeContext, id, isCollapsed);
   }
 
@@ -344,9 +354,9 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
       const writes = (location: MessageLocation): ExtraOps =>
         taskWrites(typeContext, job, options, location, submitting);
       const isReplacement = submitting.task.record !== null;
-      return !(
-        await this.#queue.sendWithin(ctx, job, sendOptions(this.#typeContext, job, options), writes, isReplacement)
-      ).duplicate;
+      const { dueMs } = submitting;
+      const limits = { ...sendOptions(typeContext, job, options), ...(dueMs !== undefined && { dueMs }) };
+      return !(await this.#queue.sendWithin(ctx, job, limits, writes, isReplacement)).duplicate;
     };
   }
 
@@ -403,6 +413,7 @@ function checkSubmission(call: string, given: SubmitOptions, isInTransaction: bo
   if (isInTransaction) rejectUnique(call, options, "in a transaction");
   if (options.debounce !== undefined) rejectUnique(call, options, "with debounce");
   rejectDebounceWithId(call, options);
+  checkDebounce(call, options);
   return options;
 }
 

@@ -49,6 +49,8 @@ export class TaskTypeState {
   /** The submissions with a unique key in flight. Another with that key waits for its end, instead of conflicting. */
   readonly uniqueWrites: Map<string, Promise<unknown>> = new Map();
   uniqueLookups: UniqueLookups | undefined;
+  /** The submissions with `debounce.collect` in flight, by marker (`../admin/changes/collected-submit.ts`). */
+  readonly collectors: Map<string, unknown> = new Map();
   /** The read of the encryption mark that concurrent `schedules.put` calls share. */
   markRead: Promise<void> | undefined;
   /** The attempt that was last found without its worker, and when that was first seen (`../admin/listing/oldest-ready.ts`). */

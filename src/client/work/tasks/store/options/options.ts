@@ -19,10 +19,10 @@ import { shutdownPolicy } from "../../../api/option-rules.ts";
 import type { ShutdownPolicy } from "../../../handlers/attempts/life-cycle.ts";
 import { type HandlerRetry, handlerRetry } from "../../../handlers/handler-retry.ts";
 import { SEND } from "../../../queue/store/send-options.ts";
-import type { DebounceOptions } from "../../../storage/debounce.ts";
 import { type TaskLabels, taskLabels } from "../../format/task/labels.ts";
 import type { TaskMessages } from "../../format/task/message-types.ts";
 import type { Join, TaskReference } from "../../format/task/record.ts";
+import { type TaskDebounceOptions, taskDebounceOptions } from "./debounce-options.ts";
 import { dependencyList } from "./dependency-list.ts";
 import { type ListedErrors, listedErrors } from "./error-catalog.ts";
 import { schemasByName } from "./schema.ts";
@@ -272,10 +272,9 @@ export interface SubmitOptions extends CallOptions {
    * set. The delay is `windowMs`, or `delayMs` if that is longer.
    *
    * Once the task is due, cancelled or rescheduled, the next submission creates a new task. So does one whose `after`
-   * leads to the pending task. If `debounce` is invalid or is combined with `id`, the task is submitted without it,
-   * with a warning. A transaction rejects it.
+   * leads to the pending task. A transaction rejects it.
    */
-  readonly debounce?: DebounceOptions;
+  readonly debounce?: TaskDebounceOptions;
   /**
    * While another task of this type holds the same unique key, nothing is submitted, and the handle is that task's, with
    * `duplicate` set. Unlike an `id`, the key is free as soon as its task has ended. Not with `debounce`, or in a transaction.
@@ -296,7 +295,7 @@ export const SUBMIT: Spec<SubmitOptions> = {
   labels: taskLabels,
   after: dependencyList,
   join: is.oneOf("all", "settled"),
-  debounce: SEND.debounce,
+  debounce: taskDebounceOptions,
   unique: uniqueOptions,
   [MISPLACED]: {
     deduplication: 'use unique: { key, until: "finished" }, or debounce to replace a delayed task',
