@@ -22,7 +22,7 @@ async function begin(body, outcomes = [], options = {}) {
   };
   const startWorker = (handler = body) => {
     const client = addClient(world);
-    const waiting = (_, task) => handler(task, refund).then(() => task.receive("never"));
+    const waiting = (_, task) => handler(task, refund, client.q.tasks.type("child")).then(() => task.receive("never"));
     client.q.tasks
       .define(name, waiting, { retry: () => 60_000, ...options })
       .start()
@@ -231,6 +231,43 @@ test("a deploy that keeps the replay from reaching the step does not repeat it",
     await task.step("new", ignore);
   });
   assert.deepEqual(await cancel(), [STEP]);
+});
+
+/** One registration covers all rounds. The last round stops after `create`, unless it `destroys`. */
+function previews({
+  create = (task, _type) => task.step("create", ignore),
+  destroys = false,
+  comment = "comment",
+} = {}) {
+  return async (task, refund, childType) => {
+    task.onCancel("refund", refund);
+    for (const round of [1, 2]) {
+      await create(task, childType);
+      await task.step(comment, round === 1 ? broken : ignore).catch(ignore);
+      if (round === 1 || destroys) await task.step("refund", refund);
+    }
+  };
+}
+
+for (const [when, options, expected] of [
+  ["runs with its step's key if the loop has repeated its first step", {}, [STEP, STEP]],
+  [
+    "runs if the loop has repeated its first child",
+    { create: (task, type) => task.spawn("create", type, null) },
+    [STEP, STEP],
+  ],
+  ["is skipped if the repeated work has been undone too", { destroys: true }, [STEP, "refund:2"]],
+] as const) {
+  test(`a cleanup ${when}`, async () => {
+    const { cancel } = await begin(previews(options));
+    assert.deepEqual(await cancel(), expected);
+  });
+}
+
+test("a cleanup runs if a deploy keeps the replay from reaching the repeated work", async () => {
+  const { crash, cancel } = await begin(previews());
+  crash(previews({ comment: "renamed" }));
+  assert.deepEqual(await cancel(), [STEP, STEP]);
 });
 
 test("a step that succeeds while the cancellation waits for it is not repeated", async () => {
