@@ -58,6 +58,8 @@ export interface Clock {
   afterEvent(run: () => void): void;
   /** Calls a handler so that its `Date` follows `wallClock()`. Only the clock of a test cluster's client has this method. */
   runHandler?<T>(run: () => T): T;
+  /** Whether the process uses little of the memory that it may. Undefined if that is unknown, as with a simulated clock. */
+  hasSpareMemory?(): boolean | undefined;
 }
 
 /** A source of random numbers. */

@@ -158,6 +158,21 @@ for (const [concurrency, kept] of [
   });
 }
 
+test("a worker caches more runs while memory is spare, and returns to 16 when it is not", async () => {
+  const { runs, connect, start, submit, send } = cachingFleet(collect, { steps: 1, limits: { minSteps: 1 } });
+  const client = connect();
+  let isSpare = true;
+  client.store.clock.hasSpareMemory = () => isSpare;
+  start({ client });
+  const tasks = [];
+  while (tasks.length < 30) tasks.push(await submit(2));
+  for (const task of tasks) await send(task, "a");
+  assert.equal(runs.length, 30);
+  isSpare = false;
+  await submit(2);
+  assert.equal(runs.filter(({ task }) => !task.signal.aborted).length, 16);
+});
+
 test("a run is not continued after another worker has held its task", async () => {
   const { run, runs, start, submit, send, settle, assertEvicted } = cachingFleet(collect);
   const first = start();

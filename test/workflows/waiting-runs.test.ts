@@ -169,6 +169,25 @@ test("a worker keeps no more waiting runs than cached ones", async () => {
   assert.deepEqual([runs.length, runs.filter(({ task }) => !task.signal.aborted).length], [40, 16]);
 });
 
+test("without spare memory, the oldest waiting run ends before a handler would exceed the concurrency", async () => {
+  const inMemory = [];
+  const { run, runs, connect, start, type, world } = fleet((...given) => {
+    inMemory.push(runs.filter(({ task }) => !task.signal.aborted).length);
+    return collect(...given);
+  });
+  const client = connect();
+  client.store.clock.hasSpareMemory = () => false;
+  start({ client, work: { concurrency: 2 } });
+  const tasks = await run(type.submitAll(Array.from({ length: 10 }, () => ({ input: 1 }))));
+  await world.advance(150);
+  assert.deepEqual(
+    [runs.length, Math.max(...inMemory), runs.findIndex(({ task }) => !task.signal.aborted)],
+    [10, 2, 8],
+  );
+  for (const task of tasks) await run(task.send("m", "a"));
+  for (const task of tasks) assert.deepEqual(await run(task.result()), ["a"]);
+});
+
 test("a loop of short waits is replayed within a minute", async () => {
   const { run, start, type, world } = fleet(async (_, task) => {
     const [replayedAt, ages] = [world.timeline.now, []];

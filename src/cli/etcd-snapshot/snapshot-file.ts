@@ -5,9 +5,9 @@
 import { createHash } from "node:crypto";
 import { closeSync, fstatSync, openSync, readSync, statSync } from "node:fs";
 import { QuorateError } from "../../errors.ts";
-import { memoryLimits } from "../../server/member/memory-limit.ts";
 import { DIGEST_BYTES, SECTOR_BYTES } from "../../server/member/snapshot-file.ts";
 import { Crc32c } from "../../server/state-machine/crc32c.ts";
+import { memoryLimits } from "../../shared/node/memory-limit.ts";
 import type { Progress } from "../backup/progress.ts";
 import type { SnapshotStatus } from "../backup/snapshot-reader.ts";
 import { isBolt, META_BYTES } from "./bolt-format.ts";

@@ -5,7 +5,7 @@
  */
 import { availableParallelism, totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
-import { cgroupMemoryLimit, type MemoryLimits, nodeFlags, totalMemory } from "../../server/member/memory-limit.ts";
+import { cgroupMemoryLimit, type MemoryLimits, nodeFlags, totalMemory } from "../../shared/node/memory-limit.ts";
 import { runtime } from "../../shared/node/runtime.ts";
 
 const MIB = 1024 * 1024;

@@ -16,6 +16,7 @@ export function ioFirstClock(clock: Clock, pollInput: () => boolean): Clock {
     wallClock: () => clock.wallClock(),
     soon: (run) => clock.soon(run),
     afterEvent: (run) => clock.afterEvent(run),
+    hasSpareMemory: () => clock.hasSpareMemory?.(),
     after(delayMs: number, run: () => void, held?: boolean): Scheduled {
       let isCancelled = false;
       const onDue = (): void => {

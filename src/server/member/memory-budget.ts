@@ -4,11 +4,12 @@
  * dev` scale down the default quota and history budget. Other members keep the defaults, and at their memory ceiling
  * they compact early and refuse new data.
  */
+
+import type { MemoryLimits } from "../../shared/node/memory-limit.ts";
 import type { MemoryCeiling, MemoryGuardOptions } from "../replica/memory-guard.ts";
 import { RECORD_OVERHEAD_BYTES } from "../state-machine/record.ts";
 import type { MemberOptions } from "./member-options.ts";
 import { defaultTuning, type MemberTuning } from "./member-tuning.ts";
-import type { MemoryLimits } from "./memory-limit.ts";
 
 const MIB = 1024 ** 2;
 export const DEFAULT_QUOTA_BYTES: number = 2048 * MIB;

@@ -3,9 +3,9 @@ import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { test } from "node:test";
+import { cgroupMemoryLimit } from "../../shared/node/memory-limit.ts";
 import { defaultTuning } from "./member-tuning.ts";
 import { fitDataLimits, memoryWarning, withinMemory } from "./memory-budget.ts";
-import { cgroupMemoryLimit } from "./memory-limit.ts";
 
 const MIB = 1024 ** 2;
 const NONE = Number.POSITIVE_INFINITY;

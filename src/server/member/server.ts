@@ -9,6 +9,7 @@
  */
 import type { Address, Environment } from "../../environment.ts";
 import type { Encryption } from "../../shared/node/encryption.ts";
+import { cgroupMemoryLimit } from "../../shared/node/memory-limit.ts";
 import { amongListeners } from "../../shared/wire/urls.ts";
 import type { Replica } from "../replica/interface.ts";
 import { createRejectionLogger, descriptorLimit, maxConnectionsPerPort } from "./connection-limit.ts";
@@ -18,7 +19,6 @@ import type { HealthContext } from "./health-checks.ts";
 import { createHttpListener, type HttpListener } from "./http.ts";
 import { HttpAccess } from "./http-access.ts";
 import { type ListenerPlan, planListeners } from "./listeners.ts";
-import { cgroupMemoryLimit } from "./memory-limit.ts";
 import { createMethods, type MethodOptions } from "./methods.ts";
 import { listen, type SharedPort } from "./shared-port.ts";
 

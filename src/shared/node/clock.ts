@@ -1,6 +1,7 @@
 import type { Clock, Scheduled } from "../../environment.ts";
 import { MAX_TIMER_MS } from "../arguments/times.ts";
 import { outsideTrace } from "../tracing/context.ts";
+import { hasSpareMemory } from "./memory-limit.ts";
 import { dateNow, realImmediate, realMicrotask, realNow, realTimeout } from "./real-timers.ts";
 
 /**
@@ -14,6 +15,7 @@ export const nodeClock: Clock = {
     delayMs > MAX_TIMER_MS ? afterLong(delayMs, run, held) : outsideTrace(() => realTimeout(delayMs, run, held)),
   soon: realImmediate,
   afterEvent: realMicrotask,
+  hasSpareMemory,
 };
 
 /** Returns the system clock as a new object, because `logOf` identifies a client by its clock. */

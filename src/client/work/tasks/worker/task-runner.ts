@@ -51,6 +51,8 @@ interface Collaborators {
   readonly pool: { readonly concurrency: number };
   /** Whether the worker is draining or paused. */
   readonly isStopping: () => boolean;
+  /** Returns the number of runs that have a slot. */
+  readonly activeRuns: () => number;
   readonly settler: TaskSettler;
   readonly prefetch: AdaptivePrefetch | null;
   readonly resumer: Resumer;
@@ -65,6 +67,7 @@ export class TaskRunner {
   readonly #starts: StartLimiter;
   readonly #unavailable: UnavailableRuns;
   readonly #resumer: Resumer;
+  readonly #activeRuns: () => number;
   readonly #attemptParts: AttemptParts;
   readonly cache: RunCache<Attempt<unknown>>;
   readonly #startTimes: StartTimes;
@@ -80,9 +83,10 @@ export class TaskRunner {
 
   constructor(
     parts: TaskWorkerParts,
-    { pool, isStopping, settler, prefetch, resumer, starts, unavailable }: Collaborators,
+    { pool, isStopping, activeRuns, settler, prefetch, resumer, starts, unavailable }: Collaborators,
   ) {
     this.#resumer = resumer;
+    this.#activeRuns = activeRuns;
     this.#parts = parts;
     this.#startTimes = new StartTimes(parts.typeContext.store.clock);
     this.#idleHandlers = new IdleHandlers(parts.typeContext, this.#running);
@@ -188,6 +192,8 @@ export class TaskRunner {
       }
       const preparing = this.#parts.consumer.closing ? undefined : task.prepare();
       if (preparing !== undefined) await preparing;
+      const suspending = this.cache.suspendExcess(this.#activeRuns());
+      if (suspending !== undefined) await suspending;
       const yielding = yieldIfHeld(this.#parts.typeContext.store.clock);
       if (yielding !== undefined) await yielding;
       // Checked after the last await, so that any later cancellation finds the attempt in `#running`.

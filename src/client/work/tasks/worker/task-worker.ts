@@ -156,6 +156,7 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
     this.#runner = new TaskRunner(parts, {
       pool: this.#pool,
       isStopping: () => this.#isStopping,
+      activeRuns: () => this.#busy - this.#parked,
       settler: this.#settler,
       prefetch: prefetches ? prefetch : null,
       resumer: this.#resumer,

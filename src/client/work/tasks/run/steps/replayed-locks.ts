@@ -46,6 +46,9 @@ export class ReplayedLocks {
         `${JSON.stringify(from.name)}, and another holder may have come between them. ` +
         "If that step and the finished ones after it may run again with new keys, " +
         `use ${AS_CODE.remedy({ action: "retryFrom", id: "", from })}. ` +
+        (lock.isRun
+          ? ""
+          : "If those steps are in parallel branches that each take their own lock, use lock.run() instead of acquire(). ") +
         "To avoid this, acquire and release the lock inside one step, or use perKey: { concurrency: 1, holdWhileWaiting: true }. " +
         "If it is not the handler's lock, acquire it with detached: true";
       this.#runner.onError(runRefused(problem));

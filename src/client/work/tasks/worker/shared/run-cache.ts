@@ -28,6 +28,8 @@ export const NO_CACHE: RunCacheLimits = { ...DEFAULT_LIMITS, stayMs: 0, maxBytes
  * hold that many anyway. It keeps at least this many, so that a few loops on a worker of concurrency 1 need no replays.
  */
 const MIN_RUNS = 16;
+/** It caches this many while most of the process's memory is free. */
+const MAX_RUNS = 1_000;
 
 /** Estimates of the heap that a run retains besides its stored values. */
 const RUN_BYTES = 32 << 10;
@@ -65,6 +67,8 @@ export class RunCache<Run extends CacheableRun> {
   /** By task ID, in the order of their suspensions. */
   readonly #entries = new Map<string, Entry<Run>>();
   readonly #waiting = new Set<Run>();
+  /** The waiting runs that are suspended for another handler, until their claims have ended. */
+  readonly #leaving = new Map<Run, () => void>();
   #bytes = 0;
   #isClosed = false;
 
@@ -82,7 +86,7 @@ export class RunCache<Run extends CacheableRun> {
 
   /** Returns false if the worker has too many waiting runs. */
   addWaiting(run: Run): boolean {
-    if (!this.#makeSpace(0)) return false;
+    if (this.#waiting.size >= this.#floor || !this.#makeSpace(0)) return false;
     this.#waiting.add(run);
     return true;
   }
@@ -95,9 +99,30 @@ export class RunCache<Run extends CacheableRun> {
     for (const run of this.#waiting) run.onEvicted();
   }
 
+  /**
+   * If memory is short, suspends the oldest waiting runs, so that no more handlers are in memory than the concurrency.
+   * Returns a promise only if a handler must wait for that.
+   * @param active the runs that have a slot, including the one that is about to start
+   */
+  suspendExcess(active: number): Promise<void> | undefined {
+    const excess = Math.min(this.#waiting.size, active + this.#waiting.size - this.#pool.concurrency);
+    const { clock } = this.#store;
+    if (excess <= 0 || clock.hasSpareMemory?.() !== false) return undefined;
+    const released = [...this.#waiting].slice(0, excess).map((run) => this.#suspend(run));
+    // The callers of those handlers still refer to them until their own continuations have run.
+    return Promise.all(released).then(() => new Promise((resolve) => clock.soon(resolve)));
+  }
+
+  async #suspend(run: Run): Promise<void> {
+    run.onEvicted();
+    if (!this.#waiting.has(run)) await new Promise<void>((resolve) => this.#leaving.set(run, resolve));
+  }
+
   /** Evicts the cached runs that have waited longest, until another run fits. */
   #makeSpace(bytes: number): boolean {
-    const maxCached = Math.max(MIN_RUNS, this.#pool.concurrency) - this.#waiting.size;
+    let maxCached = this.#floor - this.#waiting.size;
+    if (this.#entries.size >= maxCached && this.#store.clock.hasSpareMemory?.() === true)
+      maxCached = Math.max(maxCached, MAX_RUNS);
     if (maxCached <= 0) return false;
     for (const id of this.#entries.keys()) {
       if (this.#entries.size < maxCached && this.#bytes + bytes <= this.#limits.maxBytes) break;
@@ -126,6 +151,8 @@ export class RunCache<Run extends CacheableRun> {
 
   /** Reports that the worker has done with the claim under which the run was suspended. */
   onReleased(run: Run): void {
+    this.#leaving.get(run)?.();
+    this.#leaving.delete(run);
     const entry = this.#entries.get(run.id);
     if (entry?.run === run) entry.isReleased = true;
   }
@@ -163,6 +190,10 @@ export class RunCache<Run extends CacheableRun> {
     this.#isClosed = true;
     this.suspendWaiting();
     for (const id of this.#entries.keys()) this.evict(id);
+  }
+
+  get #floor(): number {
+    return Math.max(MIN_RUNS, this.#pool.concurrency);
   }
 
   #leftMs({ replayedAt }: Run): number {

@@ -1,9 +1,7 @@
 /**
  * Determines the memory limits of this process: those of its cgroup (a container or a systemd unit) and of the V8 heap.
+ * It loads Node's modules lazily, because every entry point that uses the system clock loads this file.
  */
-import { readFileSync } from "node:fs";
-import { totalmem } from "node:os";
-import { join } from "node:path";
 
 const MIB = 1024 ** 2;
 
@@ -18,6 +16,33 @@ export interface MemoryLimits {
 /** @param flags the Node flags of the main thread, since V8 applies them to workers too */
 export function memoryLimits(flags: readonly string[] = nodeFlags()): MemoryLimits {
   return { total: totalMemory(), heap: oldSpaceBytes(flags) };
+}
+
+/** Null if the runtime does not allow reading the limits. */
+let spareBelow: number | null | undefined;
+
+/** Whether the heap and the buffers, with their garbage, take less than a quarter of the lower limit. Undefined if that is unknown. */
+export function hasSpareMemory(): boolean | undefined {
+  if (spareBelow === undefined) {
+    try {
+      const { total, heap } = memoryLimits();
+      spareBelow = Math.min(total, heap) / 4;
+    } catch {
+      spareBelow = null;
+    }
+  }
+  return spareBelow === null ? undefined : usedBytes() < spareBelow;
+}
+
+function usedBytes(): number {
+  // Bun computes the heap's statistics by visiting every object, and updates `heapUsed` only in a garbage collection.
+  if (process.versions["bun"] !== undefined) return process.memoryUsage.rss();
+  const { used_heap_size: heap, external_memory: external } = process.getBuiltinModule("node:v8").getHeapStatistics();
+  return heap + external;
+}
+
+function totalmem(): number {
+  return process.getBuiltinModule("node:os").totalmem();
 }
 
 export function totalMemory(): number {
@@ -36,7 +61,6 @@ export function nodeFlags(): string[] {
 function oldSpaceBytes(flags: readonly string[]): number {
   // Bun reports a small limit, but has none.
   if (process.versions["bun"] !== undefined) return totalMemory();
-  // Load these modules lazily, because every application that imports the library loads this file.
   const { getHeapStatistics } = process.getBuiltinModule("node:v8");
   const { resourceLimits } = process.getBuiltinModule("node:worker_threads");
   const both = getHeapStatistics().heap_size_limit;
@@ -62,23 +86,24 @@ function chosenOldSpaceMib(flags: string): number {
  * @param root the directory that contains `proc` and `sys`
  */
 export function cgroupMemoryLimit(root = "/"): number {
+  const { join } = process.getBuiltinModule("node:path");
   let limit = Number.POSITIVE_INFINITY;
-  for (const [, controllers = "", path = ""] of read(root, "proc/self/cgroup").matchAll(/^\d+:(.*?):(.*)$/gm)) {
+  for (const [, controllers = "", path = ""] of read(join(root, "proc/self/cgroup")).matchAll(/^\d+:(.*?):(.*)$/gm)) {
     if (controllers !== "" && !controllers.split(",").includes("memory")) continue;
     const files = controllers === "" ? ["memory.max", "memory.high"] : ["memory.limit_in_bytes"];
     // In a container the mount point is often the cgroup itself, and the deeper directories do not exist.
     let directory = join(root, "sys/fs/cgroup", controllers);
     for (const name of path.split("/")) {
       directory = join(directory, name);
-      for (const file of files) limit = Math.min(limit, Number(read(directory, file)) || limit);
+      for (const file of files) limit = Math.min(limit, Number(read(join(directory, file))) || limit);
     }
   }
   return limit < totalmem() ? limit : Number.POSITIVE_INFINITY;
 }
 
-function read(directory: string, file: string): string {
+function read(path: string): string {
   try {
-    return readFileSync(join(directory, file), "utf8");
+    return process.getBuiltinModule("node:fs").readFileSync(path, "utf8");
   } catch {
     return "";
   }
