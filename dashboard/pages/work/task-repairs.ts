@@ -1,5 +1,5 @@
 /** What a failed task accepts, and what its removal would skip. */
-import type { Repair, Repairable } from "../../../src/dashboard/routes/task-repairs.ts";
+import type { Repair, Repairable } from "../../../src/client/work/operations.ts";
 import type { TaskState } from "../../../src/index.ts";
 
 type Task = Repairable & { readonly state: TaskState };

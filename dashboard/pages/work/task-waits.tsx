@@ -1,6 +1,7 @@
 /** Describes what a suspended task waits for. */
+
 import type { ReactNode } from "react";
-import type { StepAttempts } from "../../../src/dashboard/routes/step-attempts.ts";
+import type { StepAttempts } from "../../../src/client/work/operations.ts";
 import type { TaskReference, TaskWait } from "../../../src/index.ts";
 import { href, Time } from "../../components/index.ts";
 

@@ -1,6 +1,7 @@
 /** Implements `quorate incidents`, which prints the incidents of the dashboard's overview. */
+
 import type { Command } from "commander";
-import type { Remark } from "../../dashboard/checks/result.ts";
+import type { Remark } from "../../client/work/operations.ts";
 import { sampleChecks } from "../../dashboard/checks/sample.ts";
 import type { Check } from "../../dashboard/routes/attention.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";

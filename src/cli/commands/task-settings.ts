@@ -1,6 +1,7 @@
 /** Implements `quorate task settings`, which shows the settings that a type's workers have stored. */
+
 import type { Command } from "commander";
-import { viewSettings } from "../../client/work/tasks/admin/listing/settings-view.ts";
+import { readTypeSettings } from "../../client/work/operations.ts";
 import { type Settings, settingText } from "../../client/work/tasks/store/options/type-settings.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { callError } from "../failure.ts";
@@ -27,7 +28,7 @@ export function addSettings(task: Command, terminal: Terminal): void {
   );
   addClientOptions(command).action((type: string) =>
     withQuorate(terminal, command, {}, async ({ q, print, call }) => {
-      const view = await viewSettings(q.tasks.type(type).childType.typeContext, call ?? {});
+      const view = await readTypeSettings(type, { q, call: call ?? {} });
       const { settings, problem, workerCount, differingWorkers } = view;
       if (problem !== null) throw callError(problem);
       const rows = [

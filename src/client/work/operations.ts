@@ -3,4 +3,44 @@
  * plain data, so that a front end only parses its input and presents the result.
  */
 
+export {
+  asEncrypted,
+  decryptBytes,
+  type Encrypted,
+  scheduleInput,
+  schedulesToShow,
+  tasksToShow,
+  writableType,
+} from "./operations/encryption.ts";
+export { WORK_CHECKS } from "./operations/incidents/checks.ts";
+export { causeOf, type Finding, GRACE_MS, type Remark, type Result } from "./operations/incidents/result.ts";
 export { isKnownName, isKnownTaskKey } from "./operations/known-names.ts";
+export type { Operator } from "./operations/operator.ts";
+export {
+  deadLetterCount,
+  isSameDeadLetter,
+  pauseRevisionOf,
+  revisionOfDeadLetters,
+  revisionOfType,
+} from "./operations/revisions.ts";
+export {
+  type ActivityFilter,
+  type ActivityView,
+  type FailingStepRow,
+  readActivity,
+} from "./operations/views/activity.ts";
+export { type QueueRow, queueRow, readTypeSettings, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
+export {
+  readKeyBacklogs,
+  type TaskKeyFilter,
+  type TaskKeyRow,
+  type TaskKeyRows,
+} from "./operations/views/key-backlogs.ts";
+export { readOutputs, readStreamBackwards, type StreamEntry, type StreamRow } from "./operations/views/outputs.ts";
+export type { Repair, Repairable } from "./operations/views/repairs.ts";
+export { findById, findByLabels } from "./operations/views/search.ts";
+export type { StepAttempts } from "./operations/views/step-attempts.ts";
+export { type Explanation, explainTask, explainTasks, hasMessage, readStep } from "./operations/views/task.ts";
+export { readTotals, type Totals } from "./operations/views/totals.ts";
+export { readWorkers, type WorkerStatus } from "./operations/views/workers.ts";
+export type { SettingsView } from "./tasks/admin/listing/settings-view.ts";

@@ -1,26 +1,28 @@
 /** Looks for what needs an operator's attention. Each check has bounded reads, and fails independently of the others. */
+
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { surveyOwnership } from "../../client/coordination/partitions/ownership.ts";
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { OWNERS, SLOTS } from "../../client/transactions/coordinator/records.ts";
 import { BRANCHES } from "../../client/transactions/store/layout.ts";
+import {
+  causeOf,
+  type Finding,
+  GRACE_MS,
+  type Remark,
+  type Result,
+  WORK_CHECKS,
+} from "../../client/work/operations.ts";
 import { isError } from "../../errors.ts";
 import type { Quorate } from "../../index.ts";
-import { checkInbox } from "../checks/inbox.ts";
-import { causeOf, type Finding, GRACE_MS, type Remark, type Result } from "../checks/result.ts";
-import { checkSchedules } from "../checks/schedules.ts";
 import { type Sighted, withSightings } from "../checks/sightings.ts";
-import { checkQueues, checkTasks } from "../checks/work.ts";
 import { isUnauthenticated } from "../identity.ts";
 import type { Context } from "../route.ts";
-import { readActivity, type StepFailures, withError } from "./activity.ts";
 import { getCluster } from "./cluster.ts";
 import { readOutcomes } from "./outcomes.ts";
 import type { SagaName } from "./saga-repairs.ts";
 import { MAX_SERVICE_KEYS, missingServices, surveyServices } from "./service-survey.ts";
-import { stepAttempts } from "./step-attempts.ts";
 import { listStuckSagas } from "./transactions.ts";
-import { MAX_NAMES } from "./work-lists.ts";
 
 export interface Check extends Omit<Result, "findings"> {
   readonly name: string;
@@ -33,8 +35,6 @@ export interface Check extends Omit<Result, "findings"> {
 /** Shorter than the request's timeout, so that the members are reported while the store is unavailable. */
 const TIMEOUT_MS = 5_000;
 const IN_DOUBT_MS = 60_000;
-const MIN_STEP_FAILURES = 3;
-const RECENT_FAILURE_MS = 300_000;
 const CLUSTER = "The cluster";
 const MAX_KEYS = 2_000;
 const MAX_FINDINGS = 100;
@@ -53,10 +53,7 @@ const CHECKS: readonly (Pick<Check, "name" | "page" | "params"> & { readonly par
   },
   { name: "Services", page: "services", parts: [bounded(checkServices)] },
   { name: "Partitions", page: "partitions", parts: [bounded(checkPartitions)] },
-  { name: "Tasks", page: "tasks", parts: [checkTasks, checkInbox].map(bounded) },
-  { name: "Steps", page: "tasks", parts: [bounded(checkSteps)] },
-  { name: "Queues", page: "queues", parts: [bounded(checkQueues)] },
-  { name: "Schedules", page: "schedules", parts: [bounded(checkSchedules)] },
+  ...WORK_CHECKS.map(({ name, subject, parts }) => ({ name, page: subject, parts: parts.map(bounded) })),
 ];
 
 /** By client: what the members last reported, if that was a lost quorum. */
@@ -210,35 +207,4 @@ async function checkPartitions({ q, call }: Context): Promise<Result> {
     ];
   });
   return { findings, unknown: isTruncated ? `only the first ${sets.length} sets were read` : null };
-}
-
-async function checkSteps(context: Context): Promise<Result> {
-  const { failingSteps, isTruncated } = await readActivity({ period: "hour" }, context);
-  const frequent = failingSteps.rows.filter(({ failures }) => failures >= MIN_STEP_FAILURES);
-  const isFailing = await Promise.all(frequent.map((row) => isStillFailing(row, context)));
-  const failing = await Promise.all(
-    frequent.filter((_, index) => isFailing[index]).map((row) => withError(row, context)),
-  );
-  const findings = failing.map(({ type, name, failures, last }) => ({
-    subject: `Step ${name ?? last.step} of ${type}`,
-    problem: name === null ? "is failing" : `has failed ${failures} times in the last hour`,
-    count: failures,
-    cause: causeOf(last.reason),
-    remedy: "Fix the cause. A task that still retries the step continues by itself, and a failed one needs a retry.",
-    params: { type, id: last.id },
-  }));
-  if (isTruncated) return { findings, unknown: `only the first ${MAX_NAMES} task types were read` };
-  const hasMore = frequent.length === failingSteps.rows.length && failingSteps.count > frequent.length;
-  return { findings, unknown: hasMore ? `only the ${frequent.length} that fail most often were read` : null };
-}
-
-/** The counts cover an hour, so the task with the latest failure tells whether the step has recovered. */
-async function isStillFailing({ type, last: { id, step, at } }: StepFailures, context: Context): Promise<boolean> {
-  const { q, call } = context;
-  const { failingStep } = await stepAttempts({ type, id }, [{ kind: "step", name: step }], context);
-  if (failingStep !== undefined) return true;
-  if (q.store.clock.wallClock() - at > RECENT_FAILURE_MS) return false;
-  // An ID sorts before all others that start with it.
-  const { tasks } = await q.tasks.type(type).page({ ...call, prefix: id, limit: 1 });
-  return tasks.some((task) => task.id === id && task.state === "failed");
 }

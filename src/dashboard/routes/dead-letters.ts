@@ -1,5 +1,6 @@
 /** Defines the routes that list, replay and delete the dead letters of a queue, or of a topic's consumer group. */
-import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
+
+import { deadLetterCount, isSameDeadLetter, revisionOfDeadLetters } from "../../client/work/operations.ts";
 import type { DeadLetter, DeadLetters, TopicDeadLetter, TopicDeadLetters } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -72,30 +73,22 @@ export const listDeadLetters: Query<DeadLetterSource & { after?: string }, Rows<
   async ({ after = "", ...source }, context) => {
     const letters = await open(source, context);
     const { rows, next } = await readPage(letters, after, context);
-    const { header } = await context.q.store.range(rangeRequest(letters.prefix), context.call);
-    return { rows: rows.map((row) => ({ ...row, asOf: header.revision })), next };
+    const asOf = await revisionOfDeadLetters(letters, context);
+    return { rows: rows.map((row) => ({ ...row, asOf })), next };
   },
 );
 
 export const countDeadLetters: Query<DeadLetterSource, AsOf & { count: number }> = query(
   SOURCE,
-  async (source, context) => {
-    const { prefix } = await open(source, context);
-    const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), countOnly: true });
-    const { count, header } = await context.q.store.range(request, context.call);
-    return { count, asOf: header.revision };
-  },
+  async (source, context) => deadLetterCount(await open(source, context), context),
 );
 
 const isSettled = (id: string): string => `dead letter ${id} was replayed or dropped since it was shown`;
 
 export const settleDeadLetter: Action<Settlement & { id: string }, null> = action(
   { ...SETTLEMENT, id: required(is.nonEmptyText) },
-  async ({ id, asOf, ...source }, context) => {
-    const { prefix } = await open(source, context);
-    const { kvs } = await context.q.store.range(rangeRequest(prefix + id, { keysOnly: true }), context.call);
-    return kvs.some(({ createRevision }) => createRevision <= asOf) ? undefined : isSettled(id);
-  },
+  async ({ id, asOf, ...source }, context) =>
+    (await isSameDeadLetter(await open(source, context), id, asOf, context)) ? undefined : isSettled(id),
   async ({ operation, id, ...source }, context) => {
     if (!(await (await open(source, context))[operation](id))) throw changed(isSettled(id));
     return null;

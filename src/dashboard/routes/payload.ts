@@ -1,12 +1,13 @@
 /**
  * Creates size-limited previews of message bodies and task data. The dashboard does not know the application's codec.
  */
+
 import { isUtf8 } from "node:buffer";
 import { StringDecoder } from "node:string_decoder";
 import { structured } from "../../client/codec/index.ts";
 import { STRUCTURED_PREFIX } from "../../client/kv/codec.ts";
+import { asEncrypted } from "../../client/work/operations.ts";
 import { readable } from "../../client/work/tasks/readable.ts";
-import { ciphertextOf, isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
 import { placeholder } from "../encryption.ts";
 
 const MAX_TEXT = 16_384;
@@ -38,9 +39,9 @@ export function previewBytes(value: Uint8Array): Payload {
 /** Returns null for undefined. */
 export function previewJson(given: unknown, maxText: number = MAX_TEXT): Payload | null {
   if (given === undefined) return null;
-  const ciphertext = isUndecoded(given) ? ciphertextOf(given) : undefined;
-  if (ciphertext !== undefined)
-    return { text: placeholder(ciphertext), format: "text", size: ciphertext.length, truncated: false };
+  const encrypted = asEncrypted(given);
+  if (encrypted !== undefined)
+    return { text: placeholder(encrypted), format: "text", size: encrypted.size, truncated: false };
   const value = readable(given) ?? null;
   const compact = JSON.stringify(value);
   const truncated = compact.length > maxText;
@@ -52,8 +53,8 @@ export function previewJson(given: unknown, maxText: number = MAX_TEXT): Payload
 
 /** Returns the start of a value as one line, or null for undefined. */
 export function previewLine(value: unknown): string | null {
-  const ciphertext = isUndecoded(value) ? ciphertextOf(value) : undefined;
-  if (ciphertext !== undefined) return placeholder(ciphertext);
+  const encrypted = asEncrypted(value);
+  if (encrypted !== undefined) return placeholder(encrypted);
   return value === undefined ? null : truncate(JSON.stringify(readable(value) ?? null));
 }
 

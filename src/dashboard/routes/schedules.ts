@@ -1,12 +1,12 @@
 /** Defines the routes that list, trigger, pause and delete cron and interval schedules. */
+
 import { createHash } from "node:crypto";
 import { OrderedIds } from "../../client/kv/ordered-ids.ts";
+import { scheduleInput, schedulesToShow } from "../../client/work/operations.ts";
 import { isPaused, submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
-import { ciphertextOf, isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
 import type { Missed, Overlap, Schedule, TaskReference, When } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { tasksToShow } from "../encryption.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Context, type Guard, type NoInput, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";
@@ -32,15 +32,13 @@ type ShownSchedule = Pick<ScheduleRow, "name" | "digest">;
 const SHOWN: Spec<ShownSchedule> = { name: required(is.text), digest: required(is.text) };
 
 async function readSchedules(context: Context): Promise<ReadonlyMap<string, Schedule>> {
-  const listed = await context.q.schedules.listWith((type) => tasksToShow(context).type(type), context.call);
+  const listed = await schedulesToShow(context);
   return new Map(listed.map((schedule) => [schedule.name, schedule]));
 }
 
 async function rowOf(schedule: Schedule, context: Context): Promise<ScheduleRow> {
   const { key: _, priority: __, ...fields } = schedule;
-  const isEncrypted = isUndecoded(schedule.input) && ciphertextOf(schedule.input) !== undefined;
-  const { codec } = tasksToShow(context).type(schedule.task);
-  const input = previewJson(isEncrypted ? await codec.inspect(schedule.input) : schedule.input);
+  const input = previewJson(await scheduleInput(schedule, context));
   const definition = Object.entries({ ...schedule, input, next: null, bounds: { ...schedule.bounds, runs: 0 } });
   const digest = createHash("sha256")
     .update(JSON.stringify(definition.sort(([a], [b]) => (a < b ? -1 : 1))))

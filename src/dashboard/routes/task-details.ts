@@ -1,4 +1,6 @@
 /** Defines the routes that show one task: its data, steps, failed attempts and dependency graph. */
+
+import { type Explanation, explainTask, tasksToShow } from "../../client/work/operations.ts";
 import { withoutUnreadable } from "../../client/work/tasks/readable.ts";
 import {
   QuorateError,
@@ -8,22 +10,15 @@ import {
   type TaskState,
   type TaskWait,
 } from "../../index.ts";
-import { tasksToShow } from "../encryption.ts";
+import { AS_BUTTONS } from "../advice.ts";
 import { type Context, type Query, query } from "../route.ts";
-import { type AsOf, revisionOfType } from "./as-shown.ts";
 import { type Payload, previewJson } from "./payload.ts";
-import { type StepAttempts, stepAttempts } from "./step-attempts.ts";
-import { type Repairable, repairsOf } from "./task-repairs.ts";
 import { STEP_FILTER, type StepFilter, TASK, type TimelineView, timelineView } from "./task-steps.ts";
-import { type KeyPause, keyPause } from "./task-waiting.ts";
 
 export interface TaskView
   extends Omit<TaskDetails<unknown>, "input" | "steps" | "pendingMessages">,
-    AsOf,
-    TimelineView,
-    StepAttempts,
-    KeyPause,
-    Repairable {
+    Explanation,
+    TimelineView {
   readonly waitingFor?: readonly TaskWait[];
   readonly attempts?: number;
   readonly reason?: string;
@@ -61,13 +56,9 @@ export const getTask: Query<TaskReference & StepFilter, TaskView> = query(
   { ...TASK, ...STEP_FILTER },
   async (task, context) => {
     const details = await detailsOf(task, context);
-    const waits = details.steps?.filter(({ state }) => state === "waiting");
     return {
       ...details,
-      asOf: await revisionOfType(task.type, context),
-      ...(await stepAttempts(task, waits, context)),
-      ...(await keyPause({ ...task, ...details }, context)),
-      ...(await repairsOf({ ...task, state: details.state }, context)),
+      ...(await explainTask(task, details, context, AS_BUTTONS)),
       ...timelineView(details, task),
       input: previewJson(details.input),
       result: "result" in details ? previewJson(details.result) : null,

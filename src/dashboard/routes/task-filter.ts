@@ -1,4 +1,5 @@
 /** The filter of the task list, its count and its bulk actions. It is flat, because the page keeps it in its URL. */
+
 import type { TaskFilter } from "../../client/work/tasks/admin/listing/filter.ts";
 import type { TaskLabels, TaskStage, TaskState, TaskStepFilter } from "../../index.ts";
 import { invalidArgument, type Spec } from "../../shared/arguments/check.ts";

@@ -1,12 +1,11 @@
 /** Defines the route that sends a message to a task. */
-import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import { readKeys } from "../../client/kv/multi-read.ts";
-import { lookUpStep } from "../../client/work/tasks/admin/listing/step-lookup.ts";
-import { PATHS } from "../../client/work/tasks/format/steps/step-format.ts";
+
+import { hasCode } from "../../client/context/operation-context.ts";
+import { hasMessage, readStep } from "../../client/work/operations.ts";
 import type { TaskReference } from "../../index.ts";
 import { nested, required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { tasksToShow, typeToWrite } from "../encryption.ts";
+import { typeToWrite } from "../encryption.ts";
 import { type Action, action, type Guard } from "../route.ts";
 import { AS_OF, type AsOf, isSameTask, readTask } from "./as-shown.ts";
 import { type OpenReceive, parseValue, TASK } from "./task-steps.ts";
@@ -22,24 +21,15 @@ interface Message extends TaskReference, AsOf {
 
 /** A message must not reach a later wait than the one that it answers. A repetition passes, and is a duplicate. */
 const isStillAwaited: Guard<Message> = async (message, context) => {
-  const [{ q, call }, { type, id, name, wait, messageId }] = [context, message];
+  const { id, name, wait, messageId } = message;
   const replaced = await isSameTask(message, context);
   if (replaced !== undefined || wait === undefined) return replaced;
-  const { typeContext } = tasksToShow(context).type(type).handle(id);
-  using ctx = new OperationContext(q.store.clock, call);
-  const step = await lookUpStep(
-    typeContext,
-    id,
-    { kind: "receive", name, occurrence: wait.occurrence },
-    ctx,
-    "inspect",
-  ).catch(
+  const step = await readStep(message, { kind: "receive", name, occurrence: wait.occurrence }, context).catch(
     // A finished task has dropped the message that it received.
     (error: unknown) => (hasCode(error, "RESULT_NOT_STORED") ? undefined : Promise.reject(error)),
   );
   if (step?.state === "waiting" && step.startedAt === wait.startedAt) return undefined;
-  const isRepetition =
-    (await readKeys(q.store, [typeContext.keys.steps(id) + PATHS.messageId(messageId)], ctx)).size > 0;
+  const isRepetition = await hasMessage(message, messageId, context);
   // A finished task refuses a new message itself.
   if (isRepetition || (await readTask(message, context)).record.state !== "open") return undefined;
   return `the wait of task "${id}" for "${name}" has ended since it was shown`;

@@ -1,9 +1,10 @@
 /** Defines the routes that rewind a task, preview that, and wake it. */
+
+import { tasksToShow } from "../../client/work/operations.ts";
 import { dryRunResult } from "../../client/work/tasks/admin/repair/rewind-expectation.ts";
 import type { TaskRewindOptions, TaskRewindResult } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { tasksToShow } from "../encryption.ts";
 import { type Action, action, type Context, type Guard, type Query, query } from "../route.ts";
 import {
   AS_OF,

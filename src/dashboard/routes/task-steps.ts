@@ -1,12 +1,10 @@
 /** Pages the timeline of a task, and defines the routes that read a whole result or retry it from a step. */
 
-import { OperationContext } from "../../client/context/operation-context.ts";
-import { lookUpStep } from "../../client/work/tasks/admin/listing/step-lookup.ts";
+import { readStep } from "../../client/work/operations.ts";
 import type { PendingMessage, StepKind, TaskReference, TaskStep, TaskTimeline } from "../../index.ts";
 import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
 import { parseJsonExactly } from "../../shared/arguments/exact-json.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { tasksToShow } from "../encryption.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Query, query } from "../route.ts";
 import { requireDone, SHOWN, type Shown, type ShownTask, taskIsAsShown } from "./as-shown.ts";
@@ -90,9 +88,7 @@ export const retryTaskFrom: Action<StepReference & Shown, null> = action(
 export const getStepResult: Query<StepReference, Payload | null> = query(
   STEP,
   async ({ type, id, ...selector }, context) => {
-    const { typeContext } = tasksToShow(context).type(type).handle(id);
-    using ctx = new OperationContext(context.q.store.clock, context.call);
-    const step = await lookUpStep(typeContext, id, selector, ctx, "inspect");
+    const step = await readStep({ type, id }, selector, context);
     if (step === undefined)
       throw new HttpError(404, "NOT_FOUND", `the task has no step ${JSON.stringify(selector.name)}: reload the page`);
     return previewJson(step.result, Number.POSITIVE_INFINITY);

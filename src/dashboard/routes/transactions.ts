@@ -1,10 +1,10 @@
 /** Defines the routes that list unfinished distributed transactions, and list and show stuck sagas. */
+
 import { hasCode } from "../../client/context/operation-context.ts";
 import { listNames } from "../../client/kv/list-names.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import { decodeRecord, SagaKeys } from "../../client/transactions/saga/record.ts";
 import { PAGE_SIZE, readLiveSagas } from "../../client/transactions/saga/unfinished.ts";
-import { batchesOf } from "../../client/work/storage/bulk.ts";
 import type { CallOptions, Quorate, SagaStatus, TransactionView } from "../../index.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
@@ -111,7 +111,9 @@ async function* candidates(
       const [{ unowned }, { kvs }] = await Promise.all([readLiveSagas(store, keys, call), store.range(index, call)]);
       const ids = new Set([...kvs.map(({ key }) => keys.idOf(key)), ...(unindexed.get(type) ?? []), ...unowned]);
       const records = [...ids].map((id) => keys.of(id).record).filter((key) => key >= from);
-      for (const batch of batchesOf(records.sort(), PAGE_SIZE)) {
+      records.sort();
+      for (let at = 0; at < records.length; at += PAGE_SIZE) {
+        const batch = records.slice(at, at + PAGE_SIZE);
         const replies = await Promise.all(batch.map((key) => store.range(rangeRequest(key), call)));
         for (const kv of replies.flatMap((reply) => reply.kvs)) yield [keys, kv];
       }

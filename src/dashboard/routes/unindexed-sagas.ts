@@ -2,11 +2,11 @@
  * Finds the stuck sagas that release 0.10 has stored without an index entry. The store passes over
  * all finished sagas for that, so a client remembers the result, and spends only a fixed share of its time on searching.
  */
-import { hasCode } from "../../client/context/operation-context.ts";
+
+import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { listNames } from "../../client/kv/list-names.ts";
 import { SagaKeys } from "../../client/transactions/saga/record.ts";
 import { stuckRecordsAnd } from "../../client/transactions/saga/unfinished.ts";
-import { endsWithin } from "../../client/work/handlers/shutdown.ts";
 import type { CallOptions, Quorate } from "../../index.ts";
 import { inBackground } from "../../shared/arguments/background.ts";
 
@@ -52,7 +52,9 @@ export async function unindexedStuckSagas(
   }
   const { running } = search;
   if (running !== undefined && (isDue || search.byType === undefined)) {
-    await Promise.race([running, endsWithin(clock, running, { ...call, timeoutMs: WAIT_MS })]);
+    using ctx = new OperationContext(clock, { ...call, timeoutMs: WAIT_MS });
+    // A failed search is reported, and a slow one continues in the background.
+    await Promise.race([running, ctx.raceKeepingAlive(running).catch(() => undefined)]);
   }
   return { byType: search.byType ?? new Map(), isSearching: search.byType === undefined };
 }

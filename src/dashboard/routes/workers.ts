@@ -1,9 +1,9 @@
 /** Defines the route that lists worker processes. */
-import { allWorkers } from "../../client/work/handlers/worker-registry.ts";
+
+import { readWorkers } from "../../client/work/operations.ts";
 import type { WorkerInfo } from "../../index.ts";
-import { tasksToShow } from "../encryption.ts";
 import { type Context, type Query, query } from "../route.ts";
-import { NAME_FILTER, type NameFilter, pageByName, type Rows, readableKinds } from "./work-lists.ts";
+import { NAME_FILTER, type NameFilter, pageByName, type Rows } from "./work-lists.ts";
 
 type Load = Pick<WorkerInfo, "running" | "concurrency">;
 
@@ -28,10 +28,7 @@ export const listWorkers: Query<NameFilter, Rows<WorkerRow>> = query(
 );
 
 async function workerRows(context: Context): Promise<WorkerRow[]> {
-  const { q, call } = context;
-  const showText = (stored: string): string => tasksToShow(context).showText(stored);
-  const { task, queue } = await readableKinds((kind) => allWorkers(q.store, showText, { ...call, kind }));
-  const sessions = Map.groupBy([...(task ?? []), ...(queue ?? [])], ({ session }) => session);
+  const sessions = Map.groupBy(await readWorkers(context), ({ session }) => session);
   return [...sessions.values()].map((workers) => {
     const { session, host, pid, startedAt, lastSeenAt } = workers[0] as WorkerInfo;
     const work = [...Map.groupBy(workers, ({ kind, name }) => `${kind} ${name}`).values()].map((same) => {

@@ -1,24 +1,25 @@
 /** Checks each task type and queue. Its reads are bounded however many tasks have finished, and an idle type takes one request. */
-import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import type { KeyRange } from "../../client/kv/list-and-watch.ts";
-import { getPrefixOp, readKeys, readNamed } from "../../client/kv/multi-read.ts";
-import { textOfPart } from "../../client/kv/names.ts";
-import { getOp, prefixRange } from "../../client/kv/requests.ts";
-import { readAvailability } from "../../client/work/handlers/outages/registered-outages.ts";
-import { countStages } from "../../client/work/tasks/admin/listing/counts.ts";
-import { readKeyCapacities } from "../../client/work/tasks/admin/listing/key-capacity.ts";
-import { MAX_CLAIMS } from "../../client/work/tasks/admin/listing/oldest-ready.ts";
-import type { RunnableTasks } from "../../client/work/tasks/admin/listing/runnable.ts";
-import { delayRanges } from "../../client/work/tasks/admin/listing/sources.ts";
-import { examineBlocked, unblockedSince } from "../../client/work/tasks/admin/listing/unblocked.ts";
-import { decodeRecord, startTimeAmong } from "../../client/work/tasks/format/task/format.ts";
-import { recipientTypeOf } from "../../client/work/tasks/format/task/sending-task.ts";
-import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
-import type { KeyValue, RequestOp } from "../../shared/wire/kv.ts";
+
+import type { KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import type { KeyRange } from "../../../kv/list-and-watch.ts";
+import { getPrefixOp, readKeys, readNamed } from "../../../kv/multi-read.ts";
+import { textOfPart } from "../../../kv/names.ts";
+import { getOp, prefixRange } from "../../../kv/requests.ts";
+import { readAvailability } from "../../handlers/outages/registered-outages.ts";
+import { countStages } from "../../tasks/admin/listing/counts.ts";
+import { readKeyCapacities } from "../../tasks/admin/listing/key-capacity.ts";
+import { MAX_CLAIMS } from "../../tasks/admin/listing/oldest-ready.ts";
+import type { RunnableTasks } from "../../tasks/admin/listing/runnable.ts";
+import { delayRanges } from "../../tasks/admin/listing/sources.ts";
+import { examineBlocked, unblockedSince } from "../../tasks/admin/listing/unblocked.ts";
+import { decodeRecord, startTimeAmong } from "../../tasks/format/task/format.ts";
+import { recipientTypeOf } from "../../tasks/format/task/sending-task.ts";
+import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import { tasksToShow } from "../encryption.ts";
-import type { Context } from "../route.ts";
-import { queueRow } from "../routes/queues.ts";
-import { MAX_COUNT, MAX_NAMES, mapBatched, namesOf } from "../routes/work-lists.ts";
+import type { Operator } from "../operator.ts";
+import { queueRow } from "../views/counts.ts";
+import { MAX_COUNT, MAX_NAMES, mapBatched, namesOf } from "../views/names.ts";
 import { findPostponed, type PostponedTasks, postponedRanges } from "./postponed.ts";
 import { recentFailures } from "./recent-failures.ts";
 import { amount, causeOf, type Finding, GRACE_MS, type Remark, type Result, wholeSeconds } from "./result.ts";
@@ -30,10 +31,10 @@ const UNSERVED_MS = 60_000;
 const MAX_CLEANUPS = 100;
 const MAX_PAUSED_KEYS = 100;
 
-export async function checkTasks(context: Context): Promise<Result> {
-  const names = await namesOf("task", context);
+export async function checkTasks(operator: Operator): Promise<Result> {
+  const names = await namesOf("task", operator);
   const all = await mapBatched(names.slice(0, MAX_NAMES), (name) =>
-    checkType(name, context).catch((error: unknown): Result => {
+    checkType(name, operator).catch((error: unknown): Result => {
       // One damaged type must not hide the incidents of the others.
       if (!hasCode(error, "MALFORMED", "INVALID_ARGUMENT")) throw error;
       return { findings: [], unknown: `the task type ${name} cannot be read: ${(error as Error).message}` };
@@ -47,13 +48,13 @@ export async function checkTasks(context: Context): Promise<Result> {
   };
 }
 
-export async function checkQueues(context: Context): Promise<Result> {
-  const { q, call } = context;
+export async function checkQueues(operator: Operator): Promise<Result> {
+  const { q, call } = operator;
   const notes = await mapBatched(
-    (await namesOf("queue", context)).slice(0, MAX_NAMES),
+    (await namesOf("queue", operator)).slice(0, MAX_NAMES),
     async (name): Promise<Remark[]> => {
       if (!(await q.queue(name).isPaused(call))) return [];
-      const { ready, grouped, held, lowerBounds } = await queueRow(name, context);
+      const { ready, grouped, held, lowerBounds } = await queueRow(name, operator);
       const count = ready + grouped - held;
       const problem = `is paused with ${amount(count, "waiting message", lowerBounds.length > 0)}`;
       return count > 0 ? [{ subject: `Queue ${name}`, kind: "paused", problem, count, params: { name } }] : [];
@@ -62,10 +63,10 @@ export async function checkQueues(context: Context): Promise<Result> {
   return { findings: [], notes: notes.flat(), unknown: null };
 }
 
-async function checkType(name: string, context: Context): Promise<Result> {
-  const { typeContext } = tasksToShow(context).type(name).childType;
+async function checkType(name: string, operator: Operator): Promise<Result> {
+  const { typeContext } = tasksToShow(operator).type(name).childType;
   const { store, keys, layout } = typeContext;
-  using ctx = new OperationContext(store.clock, context.call);
+  using ctx = new OperationContext(store.clock, operator.call);
   const now = store.clock.wallClock();
   const exists = ({ key, rangeEnd }: KeyRange): RequestOp => getOp(key, { rangeEnd, countOnly: true, maxCount: 1 });
   const ranges = postponedRanges(typeContext, now);
@@ -92,7 +93,7 @@ async function checkType(name: string, context: Context): Promise<Result> {
     ),
     failedCleanups(typeContext, found.cleanups, ctx),
     found.failed.count > 0 ? recentFailures(typeContext, ctx) : [],
-    hasWaiting ? unservedTasks(typeContext, found.paused.count > 0, context, ctx) : [],
+    hasWaiting ? unservedTasks(typeContext, found.paused.count > 0, operator, ctx) : [],
     hasWaiting && found.overrides.count > 0 ? pausedBacklogs(typeContext, ctx) : [],
   ]);
   const running = longestAttempt(typeContext, found.starts.kvs, found.claims.kvs);
@@ -164,7 +165,7 @@ async function failedCleanups(
 async function unservedTasks(
   typeContext: TaskTypeContext,
   isPaused: boolean,
-  { q, call }: Context,
+  { q, call }: Operator,
   ctx: OperationContext,
 ): Promise<About<Finding>[]> {
   const { type, codec } = typeContext;

@@ -1,5 +1,5 @@
 /** What a check reports. The overview and `quorate incidents` show the same texts. */
-import { formatDuration } from "../../shared/arguments/duration.ts";
+import { formatDuration } from "../../../../shared/arguments/duration.ts";
 
 export interface Remark {
   /** With `kind`, it identifies the remark among those of its check, from one request to the next. */

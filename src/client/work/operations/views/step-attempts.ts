@@ -1,17 +1,18 @@
 /** Reads how often a step of a task has failed, and why. A step's own attempts do not count as its task's. */
-import { OperationContext } from "../../client/context/operation-context.ts";
-import { readKeys } from "../../client/kv/multi-read.ts";
-import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
-import { PATHS, type Step, stepsIn } from "../../client/work/tasks/format/steps/step-format.ts";
-import { decodeRecord } from "../../client/work/tasks/format/task/format.ts";
-import { readFinishedHistory } from "../../client/work/tasks/store/history.ts";
-import { readArchive, readerFor, readRuns } from "../../client/work/tasks/store/steps/read-steps.ts";
-import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
-import type { TaskReference, TaskWait } from "../../index.ts";
-import { SortOrder, SortTarget } from "../../shared/wire/kv.ts";
-import { causeOf } from "../checks/result.ts";
+
+import { SortOrder, SortTarget } from "../../../../shared/wire/kv.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { prefixEnd, rangeRequest } from "../../../kv/requests.ts";
+import { PATHS, type Step, stepsIn } from "../../tasks/format/steps/step-format.ts";
+import { decodeRecord } from "../../tasks/format/task/format.ts";
+import type { TaskReference, TaskWait } from "../../tasks/format/task/record.ts";
+import { readFinishedHistory } from "../../tasks/store/history.ts";
+import { readArchive, readerFor, readRuns } from "../../tasks/store/steps/read-steps.ts";
+import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import { tasksToShow } from "../encryption.ts";
-import type { Context } from "../route.ts";
+import { causeOf } from "../incidents/result.ts";
+import type { Operator } from "../operator.ts";
 
 export interface StepAttempts {
   /** Set if a step has failed and will have another attempt. Of several, it is the one that has failed most often. */
@@ -25,7 +26,7 @@ const LATEST = { sortTarget: SortTarget.mod, sortOrder: SortOrder.descend, limit
 export async function stepAttempts(
   { type, id }: TaskReference,
   waits: readonly TaskWait[] | undefined,
-  { q, call }: Context,
+  { q, call }: Operator,
 ): Promise<StepAttempts> {
   const names = [...new Set(waits?.filter(({ kind }) => kind === "step").map(({ name }) => name))].slice(0, MAX_NAMES);
   if (names.length === 0) return {};
@@ -39,10 +40,10 @@ export async function stepAttempts(
 }
 
 /** Returns the latest error that a task has stored for its steps of this name, or null. */
-export async function stepError({ type, id }: TaskReference, name: string, context: Context): Promise<string | null> {
-  const { typeContext } = tasksToShow(context).type(type).childType;
+export async function stepError({ type, id }: TaskReference, name: string, operator: Operator): Promise<string | null> {
+  const { typeContext } = tasksToShow(operator).type(type).childType;
   const { store, keys, codec } = typeContext;
-  using ctx = new OperationContext(store.clock, context.call);
+  using ctx = new OperationContext(store.clock, operator.call);
   const [kv] = (await readKeys(store, [keys.record(id)], ctx)).values();
   if (kv === undefined) return null;
   const record = decodeRecord(kv.key, kv.value);

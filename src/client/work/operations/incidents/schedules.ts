@@ -1,11 +1,12 @@
 /** Finds the schedules whose next run is more than a minute in the past. A paused or ended schedule has no next run. */
-import { scanSchedules } from "../../client/work/schedules/lateness.ts";
-import type { Context } from "../route.ts";
+
+import { scanSchedules } from "../../schedules/lateness.ts";
+import type { Operator } from "../operator.ts";
 import { amount, type Result, wholeSeconds } from "./result.ts";
 
 const OVERDUE_MS = 60_000;
 
-export async function checkSchedules({ q: { store }, call }: Context): Promise<Result> {
+export async function checkSchedules({ q: { store }, call }: Operator): Promise<Result> {
   const now = store.clock.wallClock();
   let [count, oldest, unknown] = [0, { name: "", next: now }, null as string | null];
   try {

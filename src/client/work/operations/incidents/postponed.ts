@@ -2,18 +2,19 @@
  * Finds the postponed tasks of a type without an index. A worker tries such a task again within 30 s, so it is either due
  * soon or in the queue, where tasks with steps have their own partitions. Finished and sleeping tasks are never read.
  */
-import type { Store } from "../../client/connection/store.ts";
-import type { OperationContext } from "../../client/context/operation-context.ts";
-import type { KeyRange } from "../../client/kv/list-and-watch.ts";
-import { readKeys } from "../../client/kv/multi-read.ts";
-import { prefixEnd } from "../../client/kv/requests.ts";
-import { hiddenPartition } from "../../client/work/queue/store/layout.ts";
-import { batchesOf } from "../../client/work/storage/bulk.ts";
-import { scanRange } from "../../client/work/tasks/admin/listing/record-scan.ts";
-import { delayRanges, taskOfMessage } from "../../client/work/tasks/admin/listing/sources.ts";
-import { decodeRecord } from "../../client/work/tasks/format/task/format.ts";
-import type { OpenRecord, StoredPostponement } from "../../client/work/tasks/format/task/record.ts";
-import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
+
+import type { Store } from "../../../connection/store.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import type { KeyRange } from "../../../kv/list-and-watch.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
+import { prefixEnd } from "../../../kv/requests.ts";
+import { hiddenPartition } from "../../queue/store/layout.ts";
+import { batchesOf } from "../../storage/bulk.ts";
+import { scanRange } from "../../tasks/admin/listing/record-scan.ts";
+import { delayRanges, taskOfMessage } from "../../tasks/admin/listing/sources.ts";
+import { decodeRecord } from "../../tasks/format/task/format.ts";
+import type { OpenRecord, StoredPostponement } from "../../tasks/format/task/record.ts";
+import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 
 interface Known extends StoredPostponement {
   readonly messageId: string;

@@ -1,16 +1,16 @@
-/** Finds out which actions a failed task accepts, so that a page offers none that its stored steps rule out. */
-import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import { mayHaveCompensated } from "../../client/work/tasks/admin/repair/cancel-failed.ts";
-import { type FailedSteps, readFailed, readFailedSteps } from "../../client/work/tasks/admin/repair/failed-task.ts";
-import { prepareRetry } from "../../client/work/tasks/admin/repair/retry-plan.ts";
-import { refusePlainRetry } from "../../client/work/tasks/admin/repair/retry-refusals.ts";
-import { messageIn } from "../../client/work/tasks/format/advice.ts";
-import { decodeCleanups } from "../../client/work/tasks/format/steps/cleanup-marker.ts";
-import { hasCalls } from "../../client/work/tasks/format/steps/step-archive.ts";
-import { PATHS } from "../../client/work/tasks/format/steps/step-format.ts";
-import type { TaskSummary } from "../../index.ts";
-import { AS_BUTTONS } from "../advice.ts";
-import type { Context } from "../route.ts";
+/** Finds out which actions a failed task accepts, so that a front end offers none that its stored steps rule out. */
+
+import { hasCode, OperationContext } from "../../../context/operation-context.ts";
+import type { TaskSummary } from "../../tasks/admin/listing/list.ts";
+import { mayHaveCompensated } from "../../tasks/admin/repair/cancel-failed.ts";
+import { type FailedSteps, readFailed, readFailedSteps } from "../../tasks/admin/repair/failed-task.ts";
+import { prepareRetry } from "../../tasks/admin/repair/retry-plan.ts";
+import { refusePlainRetry } from "../../tasks/admin/repair/retry-refusals.ts";
+import { messageIn, type Wording } from "../../tasks/format/advice.ts";
+import { decodeCleanups } from "../../tasks/format/steps/cleanup-marker.ts";
+import { hasCalls } from "../../tasks/format/steps/step-archive.ts";
+import { PATHS } from "../../tasks/format/steps/step-format.ts";
+import type { Operator } from "../operator.ts";
 
 /** `retryFrom` includes a rewind. */
 export type Repair = "retry" | "keepSteps" | "retryFrom" | "cancel" | "cancelKeepingSteps";
@@ -36,7 +36,8 @@ const WITHOUT_INPUT: Repairs = {
 
 export async function repairsOf(
   { type, id, state }: Pick<TaskSummary, "type" | "id" | "state">,
-  { q, call }: Context,
+  { q, call }: Operator,
+  say: Wording,
   maxStepBytes: number = Number.POSITIVE_INFINITY,
 ): Promise<Repairable> {
   if (state !== "failed") return {};
@@ -49,7 +50,7 @@ export async function repairsOf(
     if ((input ?? chunks) === undefined) return { repairs: WITHOUT_INPUT };
     if (isCancelled) return { repairs: { accepted: ["retry"], hasCleanups: true } };
     const steps = stepBytes > maxStepBytes ? null : await readFailedSteps(typeContext, task, ctx);
-    return steps === null ? {} : { repairs: repairsFor(id, steps) };
+    return steps === null ? {} : { repairs: repairsFor(id, steps, say) };
   } catch (error) {
     // A task with a damaged step must still be shown.
     if (hasCode(error, "MALFORMED")) return {};
@@ -57,7 +58,7 @@ export async function repairsOf(
   }
 }
 
-function repairsFor(id: string, { data, late }: FailedSteps): Repairs {
+function repairsFor(id: string, { data, late }: FailedSteps, say: Wording): Repairs {
   const accepted: Repair[] = ["retryFrom", mayHaveCompensated(id, data) ? "cancelKeepingSteps" : "cancel"];
   const hasCleanups = decodeCleanups(data.get(PATHS.cleanups)).count > 0;
   try {
@@ -68,6 +69,6 @@ function repairsFor(id: string, { data, late }: FailedSteps): Repairs {
     return { accepted: [...accepted, "retry"], hasCleanups };
   } catch (error) {
     if (!hasCode(error, "FAILED_PRECONDITION")) throw error;
-    return { accepted, hasCleanups, refusal: messageIn(AS_BUTTONS, error) };
+    return { accepted, hasCleanups, refusal: messageIn(say, error) };
   }
 }

@@ -1,10 +1,11 @@
 /** Finds the rows of PostgreSQL's inbox that cannot become tasks or messages. Rows that wait for a limit are only notes. */
-import type { WaitingRows } from "../../client/connection/store.ts";
-import { hasCode } from "../../client/context/operation-context.ts";
-import type { Context } from "../route.ts";
+
+import type { WaitingRows } from "../../../connection/store.ts";
+import { hasCode } from "../../../context/operation-context.ts";
+import type { Operator } from "../operator.ts";
 import { amount, causeOf, type Finding, GRACE_MS, type Remark, type Result } from "./result.ts";
 
-export async function checkInbox({ q, call }: Context): Promise<Result> {
+export async function checkInbox({ q, call }: Operator): Promise<Result> {
   const findings: Finding[] = [];
   const notes: Remark[] = [];
   for (const rows of (await q.store.databaseServer?.waitingRows?.(call)) ?? []) {
@@ -29,7 +30,7 @@ export async function checkInbox({ q, call }: Context): Promise<Result> {
 }
 
 /** The name is as the application's SQL has written it, so it may be invalid. */
-async function hasWorker(name: string, { q, call }: Pick<Context, "q" | "call">): Promise<boolean> {
+async function hasWorker(name: string, { q, call }: Operator): Promise<boolean> {
   try {
     return (await q.tasks.type(name).workers(call)).length > 0;
   } catch (error) {

@@ -2,16 +2,16 @@
  * Sums up the tasks of a type that failed in the last day. It reads a sample of the newest failed tasks, and takes a larger
  * count from the workers' statistics, so that its cost stops growing at `MAX_COUNT` failed tasks.
  */
-import type { OperationContext } from "../../client/context/operation-context.ts";
-import { getPrefixOp, readKeys, readNamed } from "../../client/kv/multi-read.ts";
-import { getOp } from "../../client/kv/requests.ts";
-import { withoutIds } from "../../client/telemetry/attributes.ts";
-import { batchesOf } from "../../client/work/storage/bulk.ts";
-import type { TaskSummary } from "../../client/work/tasks/admin/listing/list.ts";
-import { pageOfTasks } from "../../client/work/tasks/admin/listing/page.ts";
-import { decodeActivity, PERIODS } from "../../client/work/tasks/format/task/activity.ts";
-import { decodeHistory } from "../../client/work/tasks/format/task/format.ts";
-import type { TaskTypeContext } from "../../client/work/tasks/store/type-context.ts";
+import { OperationContext } from "../../../context/operation-context.ts";
+import { getPrefixOp, readKeys, readNamed } from "../../../kv/multi-read.ts";
+import { getOp } from "../../../kv/requests.ts";
+import { withoutIds } from "../../../telemetry/attributes.ts";
+import { batchesOf } from "../../storage/bulk.ts";
+import type { TaskSummary } from "../../tasks/admin/listing/list.ts";
+import { pageOfTasks } from "../../tasks/admin/listing/page.ts";
+import { decodeActivity, PERIODS } from "../../tasks/format/task/activity.ts";
+import { decodeHistory } from "../../tasks/format/task/format.ts";
+import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import { amount, causeOf, type Remark } from "./result.ts";
 
 const DAY_MS = 86_400_000;
