@@ -36,6 +36,15 @@ export type {
   StoredParts,
   StoredPartsIf,
 } from "./client/codec/stored.ts";
+export { temporalClasses } from "./client/codec/temporal-classes.ts";
+export type {
+  InputArrivesAsText,
+  InputMembers,
+  InputParts,
+  InputTextClass,
+  InputTextClasses,
+  NameForInput,
+} from "./client/codec/text-inputs.ts";
 export type { Channel, ChannelCall, Dialler, OutboundStream, StreamEvents } from "./client/connection/channel.ts";
 export { CallFailure } from "./client/connection/channel.ts";
 export type {

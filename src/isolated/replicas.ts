@@ -14,6 +14,7 @@ import { isPlainObject } from "../shared/arguments/describe.ts";
 import { fieldsOfError } from "../shared/arguments/error-fields.ts";
 import { gettersOf, lostPartsOf, missingIn, withLostParts } from "../shared/arguments/lost-parts.ts";
 import { kindOf, survey } from "../shared/arguments/survey.ts";
+import { withoutUnsetFields } from "../shared/arguments/unset-fields.ts";
 import { isClonedWhole, refusal } from "./values.ts";
 
 /** A getter, proxy or `toJSON` that threw. */
@@ -73,8 +74,8 @@ export function replicate(root: unknown, classes: ClassRegistry): Replica {
   /** `given` is the value before its `toJSON`, and `source` has the fields that are copied. */
   const remember = <T extends object>(given: unknown, value: object, target: T, source: object = value): T => {
     const names = [
-      ...mayLose(given),
-      ...(value === given ? [] : mayLose(value)),
+      ...mayLose(value),
+      ...(value === given ? [] : withoutUnsetFields(given as object, value, mayLose(given))),
       ...(source === value ? [] : lostPartsOf(source)),
     ];
     if (names.length > 0) lost.set(target, missingIn(source, [...new Set(names)]));

@@ -33,6 +33,11 @@ export async function main(q: Quorate) {
   return line;
 }
 
+export const declaredInput = (q: Quorate) => q.tasks.define("double", (quantity: Quantity) => quantity.times(2));
+// @ts-expect-error Its link would arrive as text.
+export const undeclaredInput = (q: Quorate) => q.tasks.type<Line, null>("line");
+export const boundDefine = (q: Quorate) => q.tasks.define.bind(q.tasks);
+
 export const step = <T>(task: RunningTask, run: () => T) => task.step("generic", run);
 export const pair = <T>(task: RunningTask, run: () => T) =>
   task.step("generic", () => ({ value: run(), at: new Date() }));

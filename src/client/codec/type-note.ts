@@ -16,9 +16,8 @@
 
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import type { ClassReading } from "../../shared/arguments/classes.ts";
+import { type ClassReading, withLostMembers } from "../../shared/arguments/classes.ts";
 import { describe } from "../../shared/arguments/describe.ts";
-import { withLostParts } from "../../shared/arguments/lost-parts.ts";
 import { byteString, bytesOf } from "../../shared/wire/byte-string.ts";
 
 /** A type is stored as its index, so this list may only grow at its end. */
@@ -181,6 +180,16 @@ export function applyNote(json: unknown, note: TypeNote, reading: Reading): unkn
     const onRead = failOnRead(reading);
     let [at, toPass] = [0, types[0] ?? -1];
     let [labelAt, toLabel] = [0, labelled[0] ?? -1];
+    const withLabels = (stored: unknown, first: number, end: number): unknown => {
+      let value = stored;
+      for (let each = end - 1; each > first; each -= 2) {
+        const label = labels[labelled[each] as number] as Label;
+        if (typeof label === "string")
+          value = reading.classes.revive(label, value, reading.description, reading.isLenient);
+        else if (typeof value === "object" && value !== null) value = withLostMembers(value, label, stored, onRead);
+      }
+      return value;
+    };
     const visit = (value: unknown): unknown => {
       const isNoted = toPass-- === 0;
       const type = isNoted ? TYPES[types[at + 1] ?? -1] : undefined;
@@ -197,9 +206,7 @@ export function applyNote(json: unknown, note: TypeNote, reading: Reading): unkn
         }
       }
       if (isNoted) value = revive(type, value);
-      for (let each = endOfLabels - 1; each > firstLabel; each -= 2)
-        value = withLabel(value, labels[labelled[each] as number] as Label, reading, onRead);
-      return value;
+      return endOfLabels === firstLabel ? value : withLabels(value, firstLabel, endOfLabels);
     };
     return visit(json);
   } catch (cause) {
@@ -209,17 +216,13 @@ export function applyNote(json: unknown, note: TypeNote, reading: Reading): unkn
   }
 }
 
-function withLabel(value: unknown, label: Label, reading: Reading, onRead: (name: string) => never): unknown {
-  if (typeof label === "string") return reading.classes.revive(label, value, reading.description, reading.isLenient);
-  return typeof value === "object" && value !== null ? withLostParts(value, label, onRead) : value;
-}
-
 /** Returns what a read of a lost property calls. */
 export function failOnRead({ description, onLostRead }: Omit<Reading, "classes">): (name: string) => never {
   return (name) => {
     const message =
-      `the property ${describe(name)} in ${description} was not stored, because it is a getter, or a part that an ` +
-      "error does not keep; register its class with the client option classes, or return plain data";
+      `the property ${describe(name)} in ${description} was not stored, because it is a getter, a member of a subclass, ` +
+      "or a part that an error does not keep; return plain data, include it in the class's toJSON(), or register the class " +
+      "with the client option classes and a toJSON that has all of its state";
     const error = new QuorateError("RESULT_NOT_STORED", GrpcStatus.dataLoss, message);
     onLostRead?.(error);
     throw error;

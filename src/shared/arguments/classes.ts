@@ -2,19 +2,26 @@
 
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
 import { badValue, nested, type Rule, required, rule, STRICT } from "./check.ts";
-import { describe, tagOf } from "./describe.ts";
+import { describe, isPlainObject, tagOf } from "./describe.ts";
+import { lostPartsOf, withLostParts } from "./lost-parts.ts";
 import * as is from "./rules.ts";
+import { withoutSubclassMembers } from "./subclasses.ts";
 
 /** How the instances of a class are stored. */
 // oxlint-disable-next-line typescript/no-explicit-any -- each entry of `classes` has its own class
 export interface ClassOptions<Instance = any> {
-  /** An instance of a subclass counts as one of this class, unless the subclass is registered too. */
+  /** An instance of an unregistered subclass counts as one of this class, and loses the members that it adds or overrides. */
   readonly class: { readonly prototype: Instance };
   /** Creates an instance from what was stored, synchronously. */
   // oxlint-disable-next-line typescript/no-explicit-any -- only the application knows the JSON, which an earlier deploy may have written
   fromJSON(this: void, json: any): Instance;
   /** Returns what to store. Default: the instance's `toJSON()`, or else its fields. */
   toJSON?(this: void, instance: Instance): unknown;
+  /**
+   * Recognizes the instances of another copy of the class, as when a package is both imported and required. It gets only
+   * instances whose classes are not registered. Example: `DateTime.isDateTime`.
+   */
+  is?(this: void, instance: object): boolean;
 }
 
 /** Classes by the stable names under which their instances are stored. */
@@ -51,6 +58,7 @@ const entries = is.recordOf(
       class: required(rule("a class other than Object and Array", isClass)),
       fromJSON: required(is.anyFunction),
       toJSON: is.anyFunction,
+      is: is.anyFunction,
       [STRICT]: true,
     }),
     rule("an object { class, fromJSON }", () => false),
@@ -70,6 +78,8 @@ export const classesOption: Rule = (value, call, name) => {
 const registries = new WeakMap<object, ClassRegistry>();
 /** The class of each instance that was created from stored JSON. */
 const revived = new WeakMap<object, RegisteredClass>();
+/** The JSON of each of those that stands for an instance of a subclass, since its `toJSON` may read a lost member. */
+const storedJson = new WeakMap<object, unknown>();
 
 /** Returns the classes of the client that uses this store. */
 export function registryOf(store: object): ClassRegistry {
@@ -83,6 +93,9 @@ export class ClassRegistry {
   isLenient = false;
   readonly #byName = new Map<string, RegisteredClass>();
   readonly #byPrototype = new Map<unknown, RegisteredClass>();
+  /** The clones of decimal.js and big.js share one prototype, and each instance has its own `constructor`. */
+  readonly #byConstructor = new Map<unknown, RegisteredClass>();
+  #withTests: readonly RegisteredClass[] = [];
 
   get isEmpty(): boolean {
     return this.#byName.size === 0;
@@ -94,7 +107,9 @@ export class ClassRegistry {
       const registered = { ...options, name };
       this.#byName.set(name, registered);
       this.#byPrototype.set(options.class.prototype, registered);
+      this.#byConstructor.set(options.class, registered);
     }
+    this.#withTests = [...this.#byName.values()].filter((registered) => registered.is !== undefined).reverse();
     return this;
   }
 
@@ -111,9 +126,12 @@ export class ClassRegistry {
       at = Object.getPrototypeOf(at)
     ) {
       const found = this.#byPrototype.get(at);
-      if (found !== undefined) return found;
+      if (found === undefined) continue;
+      const clone = this.#byConstructor.get(value.constructor);
+      return clone?.class.prototype === at ? clone : found;
     }
-    return undefined;
+    if (this.#withTests.length === 0 || Array.isArray(value) || isPlainObject(value)) return undefined;
+    return this.#withTests.find((registered) => registered.is?.(value));
   }
 
   /**
@@ -153,8 +171,30 @@ export function jsonOfInstance(registered: RegisteredClass, instance: object, ke
   return typeof toJSON === "function" ? toJSON.call(instance, key) : instance;
 }
 
+/**
+ * Gives an object that was read from the store the properties that it has lost.
+ * @param json what it was created from
+ */
+export function withLostMembers(
+  value: object,
+  names: readonly string[],
+  json: unknown,
+  onRead: (name: string) => unknown,
+): object {
+  const registered = revived.get(value);
+  // `fromJSON` may have chosen the subclass, whose members are then the right ones.
+  if (registered === undefined || Object.getPrototypeOf(value) !== registered.class.prototype)
+    return withLostParts(value, names, onRead);
+  const isStoredAsFields = registered.toJSON === undefined && !("toJSON" in value);
+  const instance = withoutSubclassMembers(value, names, isStoredAsFields ? Object(json) : undefined, onRead);
+  revived.set(instance, registered);
+  if (lostPartsOf(instance).length > 0) storedJson.set(instance, json);
+  return instance;
+}
+
 /** For display: returns what is stored of an instance that was read from the store, and any other value as it is. */
 export function shownForm(value: unknown): unknown {
+  if (storedJson.has(value as object)) return storedJson.get(value as object);
   const registered = revived.get(value as object);
   return registered === undefined ? value : jsonOfInstance(registered, value as object);
 }

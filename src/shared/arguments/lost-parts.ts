@@ -1,9 +1,9 @@
 /**
- * The properties that a value loses when it is stored: an instance's getters, and what an error's filters leave out. They
- * are restored as getters that throw, because `undefined` would send a handler down the wrong branch.
+ * The properties that a value loses when it is stored: an instance's getters, the members of a subclass, and what an error's
+ * filters leave out. They are restored as getters that throw, because `undefined` would send a handler down the wrong branch.
  */
 
-import { builtInPrototypeOf, tagOf } from "./describe.ts";
+import { builtInPrototypeOf, isPlainObject, tagOf } from "./describe.ts";
 
 /**
  * Marks a step's placeholder. On an object that has lost only some properties, it holds their names. One symbol serves
@@ -13,7 +13,7 @@ export const NOT_STORED: unique symbol = Symbol.for("quorate.notStored");
 
 const NONE: readonly string[] = [];
 /** The runtime and Quorate look for these on any value. */
-const PROBED = ["then", "toJSON"];
+export const PROBED: readonly string[] = ["then", "toJSON"];
 const inherited = new WeakMap<object, readonly string[]>();
 
 /** Holds what a read of an object's lost property calls. */
@@ -29,13 +29,17 @@ export function lostPartsOf(value: object): readonly string[] {
   return names === undefined ? NONE : getterNames(value, names);
 }
 
-/** Makes each of `names` that `target` lacks a property that is not enumerable, and whose read calls `onRead`. */
+/**
+ * Makes each of `names` that `target` lacks a property that is not enumerable, and whose read calls `onRead`.
+ * @param replaces set to include those that it has
+ */
 export function withLostParts<Target extends object>(
   target: Target,
   names: readonly string[],
   onRead: (name: string) => unknown = () => undefined,
+  replaces = false,
 ): Target {
-  const lost = names.filter((name) => !(name in target));
+  const lost = replaces ? names : names.filter((name) => !(name in target));
   if (lost.length === 0) return target;
   const earlier = lostPartsOf(target);
   const all = earlier.length === 0 && lost.length === names.length ? names : [...earlier, ...lost];
@@ -55,6 +59,7 @@ function accessorOf(name: string): PropertyDescriptor {
     set(this: object, value: unknown): void {
       Object.defineProperty(this, name, { value, enumerable: true, writable: true, configurable: true });
     },
+    enumerable: false,
     configurable: true,
   };
   if (accessors.size >= MAX_ACCESSORS) accessors.clear();
@@ -62,13 +67,36 @@ function accessorOf(name: string): PropertyDescriptor {
   return accessor;
 }
 
-/** Returns the names of the getters that an instance has from its classes, or hides from enumeration. It calls none. */
+/**
+ * Returns the names of the getters that an instance has from its classes, or hides from enumeration, and of the fields of a
+ * subclass of a collection. It calls no getter.
+ */
 export function gettersOf(instance: object): readonly string[] {
   const ofClasses = inheritedGetters(Object.getPrototypeOf(instance));
-  if (Array.isArray(instance)) return ofClasses;
+  const isArray = Array.isArray(instance);
+  if (isArray || isMapOrSet(instance)) {
+    // Only the prototype of a built-in class, in any realm, directly follows that of `Object`.
+    const isBuiltIn = isPlainObject(Object.getPrototypeOf(instance) ?? {});
+    if (!isBuiltIn) return [...new Set([...ofClasses, ...fieldsOfCollection(instance)])];
+    if (isArray) return lostPartsOf(instance);
+  }
   const own = Object.getOwnPropertyNames(instance);
   if (own.length === Object.keys(instance).length) return ofClasses;
   return [...ofClasses, ...getterNames(instance, own).filter((name) => !ofClasses.includes(name))];
+}
+
+function isMapOrSet(value: object): boolean {
+  return Symbol.iterator in value && /^(Map|Set)$/.test(tagOf(value));
+}
+
+/** Such as the number of rows that a driver adds to its result. */
+function fieldsOfCollection(collection: object): readonly string[] {
+  const names = Object.getOwnPropertyNames(collection);
+  // An array lists its indices first, and then `length`.
+  return names.slice(Array.isArray(collection) ? names.lastIndexOf("length") + 1 : 0).filter((name) => {
+    const field = Object.getOwnPropertyDescriptor(collection, name) ?? {};
+    return (field.value !== undefined || "get" in field) && !PROBED.includes(name);
+  });
 }
 
 function inheritedGetters(prototype: object | null): readonly string[] {
@@ -89,6 +117,9 @@ function getterNames(owner: object, names: readonly string[]): string[] {
 /** Returns those of `names` that the stored form of an object lacks when it is read. */
 export function missingIn(stored: object, names: readonly string[]): readonly string[] {
   if (names.length === 0) return NONE;
-  const base = /^(Array|Map|Set|Date)$/.test(tagOf(stored)) ? builtInPrototypeOf(stored) : Object.prototype;
-  return names.filter((name) => !Object.prototype.propertyIsEnumerable.call(stored, name) && !(name in base));
+  const hasFields = !/^(Array|Map|Set|Date)$/.test(tagOf(stored));
+  const base = hasFields ? Object.prototype : builtInPrototypeOf(stored);
+  return names.filter(
+    (name) => !(name in base || (hasFields && Object.prototype.propertyIsEnumerable.call(stored, name))),
+  );
 }

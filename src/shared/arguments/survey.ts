@@ -9,10 +9,16 @@ import { builtInPrototypeOf, describe, isPlainObject, tagOf } from "./describe.t
 import { fieldsOfError } from "./error-fields.ts";
 import { gettersOf, NOT_STORED } from "./lost-parts.ts";
 
-/** `JSON.stringify` recurses, and overflows the default stack at a few thousand levels. */
+/**
+ * `JSON.stringify` recurses, and overflows the default stack at a few thousand levels. So does the walk, so a level may take only
+ * two of its calls, and they have no `for … of` loops, which need large frames. A kind that needs more counts as two levels.
+ */
 export const MAX_DEPTH = 2_000;
 /** Ends the description of every value that is refused for its contents, not for its size. */
 export const CANNOT_BE_KEPT = "which cannot be kept";
+
+const KEEP_TEMPORAL =
+  "give its toString(), or keep its class by adding temporalClasses() to the option classes of every client";
 
 /** Parts of at least this size are measured once, however often they are referred to. */
 const MIN_REMEMBERED_BYTES = 1_024;
@@ -28,6 +34,8 @@ export interface SurveyOptions {
   readonly isPlain?: boolean | undefined;
   /** Whether the caller can still correct the value. An invalid date and a function in an array are then refused. */
   readonly isArgument?: boolean | undefined;
+  /** Whether its receiver expects the type that was given. A `Temporal` value that would become text is then refused. */
+  readonly isInput?: boolean | undefined;
   readonly classes?: ClassRegistry | undefined;
 }
 
@@ -42,6 +50,8 @@ export interface Refusal {
   /** Completes "the value ...". */
   readonly problem: string;
   readonly isTooLarge: boolean;
+  /** Set if there is a better one than to give plain or less data. */
+  readonly remedy?: string;
 }
 
 export type Kind = "array" | "object" | "toJSON" | "boxed" | "Date" | "Map" | "Set" | "Error" | "bytes" | "opaque";
@@ -125,6 +135,8 @@ export function survey(value: unknown, options: SurveyOptions): Survey | Refusal
   const path = found.keys.reverse().map(accessor).join("");
   const shown = path.length > MAX_PATH_LENGTH ? `${path.slice(0, MAX_PATH_LENGTH)}…` : path;
   const place = path === "" ? `is ${found.part}` : `has ${found.part} at ${shown}`;
+  if (found.isText)
+    return { problem: `${place}, which would arrive as text`, isTooLarge: false, remedy: KEEP_TEMPORAL };
   return { problem: `${place}, ${CANNOT_BE_KEPT}`, isTooLarge: false };
 }
 
@@ -133,6 +145,7 @@ interface Finding {
   readonly keys: (string | number)[];
   readonly part?: string;
   readonly excess?: string;
+  readonly isText?: boolean;
 }
 
 class Walk implements Survey {
@@ -143,6 +156,10 @@ class Walk implements Survey {
   readonly #classes: ClassRegistry | undefined;
   readonly #measuresNumbers: boolean;
   #sizes: Map<object, readonly [bytes: number, numbers: number]> | undefined;
+  /** Unset inside a registered instance, whose `fromJSON` expects the text, and inside an error, which is only a report. */
+  #refusesText: boolean;
+  /** How many of the ancestors are errors, which count twice. */
+  #errors = 0;
   #bytes = 0;
   /** How many numbers were counted as one digit. */
   #numbers = 0;
@@ -151,6 +168,7 @@ class Walk implements Survey {
     this.#options = options;
     this.#classes = options.isPlain === true || options.classes?.isEmpty ? undefined : options.classes;
     this.#measuresNumbers = measuresNumbers;
+    this.#refusesText = options.isInput === true;
   }
 
   /** Whether serializing the value could take far more memory than its limit. */
@@ -164,39 +182,49 @@ class Walk implements Survey {
     if (typeof value === "boolean" || value === null) return this.#count(4);
     if (typeof value !== "object") return this.#primitive(value, key);
     const known = this.#sizes?.get(value);
-    if (known !== undefined) {
-      this.#numbers += known[1];
-      return this.#count(known[0]);
-    }
+    if (known !== undefined) return this.#countAgain(known);
     const before = this.#bytes;
     const numbersBefore = this.#numbers;
-    if (!isResolved && this.#ancestors.includes(value)) return { keys: [], part: "a circular reference" };
-    if (this.#ancestors.length >= MAX_DEPTH)
-      return { keys: [], excess: `is nested more than ${MAX_DEPTH} levels deep` };
-    this.#ancestors.push(value);
+    let found = this.#enter(value, isResolved);
+    if (found !== null) return found;
     try {
-      if (NOT_STORED in value) {
-        this.isJson &&= this.#options.isPlain === true;
-        // An argument reads the placeholder, which fails its task.
-        if (this.#options.isArgument !== true && value[NOT_STORED] === undefined)
-          return { keys: [], part: "a step's result that was not stored" };
-      }
       const kind = this.#kindOf(value, isResolved);
-      let found: Finding | null;
       if (kind === "array") found = this.#elements(value as unknown[]);
-      else found = kind === "object" ? this.#fields(value as Fields) : this.#converted(value, kind, key);
-      const bytes = this.#bytes - before;
-      if (found === null && bytes >= MIN_REMEMBERED_BYTES)
-        (this.#sizes ??= new Map()).set(value, [bytes, this.#numbers - numbersBefore]);
-      return found;
+      else if (kind === "object") found = this.#fields(value as Fields);
+      else if (kind === "Map" || kind === "Set") found = this.#members(value as Set<unknown>);
+      else if (typeof kind === "object" || kind === "Error") found = this.#instance(value, kind, key);
+      else found = this.#converted(value, kind, key);
     } catch (error) {
-      return unreadable(error);
-    } finally {
-      this.#ancestors.pop();
+      found = unreadable(error);
     }
+    this.#leave(value, found === null ? this.#bytes - before : 0, numbersBefore);
+    return found;
   }
 
-  #kindOf(value: object, isResolved: boolean): Kind | RegisteredClass {
+  #countAgain([bytes, numbers]: readonly [number, number]): Finding | null {
+    this.#numbers += numbers;
+    return this.#count(bytes);
+  }
+
+  #enter(value: object, isResolved: boolean): Finding | null {
+    if (!isResolved && this.#ancestors.includes(value)) return { keys: [], part: "a circular reference" };
+    if (this.#ancestors.length + this.#errors >= MAX_DEPTH)
+      return { keys: [], excess: `is nested more than ${MAX_DEPTH} levels deep` };
+    this.#ancestors.push(value);
+    return null;
+  }
+
+  #leave(value: object, bytes: number, numbersBefore: number): void {
+    this.#ancestors.pop();
+    if (bytes >= MIN_REMEMBERED_BYTES) (this.#sizes ??= new Map()).set(value, [bytes, this.#numbers - numbersBefore]);
+  }
+
+  #kindOf(value: object, isResolved: boolean): Kind | RegisteredClass | "placeholder" {
+    if (NOT_STORED in value) {
+      this.isJson &&= this.#options.isPlain === true;
+      // An argument reads the placeholder, which fails its task.
+      if (this.#options.isArgument !== true && value[NOT_STORED] === undefined) return "placeholder";
+    }
     const isArray = Array.isArray(value);
     const isPlain = Object.getPrototypeOf(value) === (isArray ? Array.prototype : Object.prototype);
     if (isPlain && (isResolved || typeof (value as Fields)["toJSON"] !== "function"))
@@ -226,24 +254,22 @@ class Walk implements Survey {
 
   #converted(
     value: object,
-    kind: Exclude<Kind, "array" | "object"> | RegisteredClass,
+    kind: Exclude<Kind, "array" | "object" | "Map" | "Set" | "Error"> | "placeholder",
     key: string | number,
   ): Finding | null {
     const { isPlain = false, isArgument = false } = this.#options;
     this.isJson = false;
-    if (typeof kind === "object") {
-      const json = jsonOfInstance(kind, value, String(key));
-      return this.visit(json, key, json === value);
-    }
     switch (kind) {
+      case "placeholder":
+        return { keys: [], part: "a step's result that was not stored" };
       case "toJSON":
+        if (this.#refusesText && tagOf(value).startsWith("Temporal."))
+          return { keys: [], part: `a ${tagOf(value)}`, isText: true };
         return this.visit((value as { toJSON(key: string): unknown }).toJSON(String(key)), key, true);
       case "boxed":
         return this.visit(value.valueOf(), key);
       case "Date":
         return isArgument && Number.isNaN(Number(value)) ? { keys: [], part: "an invalid Date" } : this.#count(4);
-      case "Error":
-        return this.#error(value);
       case "bytes":
         if (!isPlain) return this.#count(Math.floor(((value as ArrayBuffer).byteLength * 4) / 3));
         // JSON writes a Buffer as an array of numbers, and any other typed array as an object with a key for each element.
@@ -252,13 +278,24 @@ class Walk implements Survey {
           return this.#count(length * ("toJSON" in value ? 2 : String(length).length + 3));
         }
         break;
-      case "Map":
-      case "Set":
-        if (!isPlain) return this.#members(value as Set<unknown>);
-        break;
       case "opaque":
     }
     return { keys: [], part: describe(value) };
+  }
+
+  #instance(value: object, kind: RegisteredClass | "Error", key: string | number): Finding | null {
+    const refusesText = this.#refusesText;
+    this.isJson = false;
+    this.#refusesText = false;
+    this.#errors += Number(kind === "Error");
+    try {
+      if (kind === "Error") return this.#error(value);
+      const json = jsonOfInstance(kind, value, String(key));
+      return this.visit(json, key, json === value);
+    } finally {
+      this.#refusesText = refusesText;
+      this.#errors -= Number(kind === "Error");
+    }
   }
 
   #elements(array: readonly unknown[]): Finding | null {
@@ -274,17 +311,20 @@ class Walk implements Survey {
   }
 
   #members(collection: ReadonlySet<unknown> | ReadonlyMap<unknown, unknown>): Finding | null {
-    let at = 0;
-    for (const member of collection) {
-      const found = this.#count(member === undefined ? ",null".length : 1) ?? this.visit(member, at);
+    this.isJson = false;
+    if (this.#options.isPlain === true) return { keys: [], part: describe(collection) };
+    const members: Iterator<unknown> = collection[Symbol.iterator]();
+    for (let at = 0, next = members.next(); next.done !== true; at++, next = members.next()) {
+      const found = this.#count(next.value === undefined ? ",null".length : 1) ?? this.visit(next.value, at);
       if (found !== null) return within(at, found);
-      at += 1;
     }
     return this.#count(1);
   }
 
   #fields(fields: Fields): Finding | null {
-    for (const name of Object.keys(fields)) {
+    const names = Object.keys(fields);
+    for (let at = 0; at < names.length; at++) {
+      const name = names[at] as string;
       const field = fields[name];
       const before = this.#bytes;
       if (field === undefined) continue;

@@ -1,9 +1,11 @@
 /** The classes of real libraries, on the test kit. */
 import assert from "node:assert/strict";
+import { createRequire } from "node:module";
 import { test } from "node:test";
 import { PrismaClientKnownRequestError, Decimal as PrismaDecimal } from "@prisma/client-runtime-utils";
 import { Decimal } from "decimal.js";
 import { DateTime } from "luxon";
+import { temporalClasses } from "../../../src/core.ts";
 import { checkWorkflow, exportHistory, replayWorkflow, testCluster } from "../../../src/simulator/testkit/index.ts";
 
 const classes = {
@@ -11,11 +13,11 @@ const classes = {
   PrismaDecimal: { class: PrismaDecimal, fromJSON: (json) => new PrismaDecimal(json) },
   DateTime: {
     class: DateTime,
-    toJSON: (time) => ({ at: time.toISO(), zone: time.zoneName }),
-    fromJSON: ({ at, zone }) => DateTime.fromISO(at, { zone }),
+    is: DateTime.isDateTime,
+    toJSON: (time) => ({ at: time.toISO(), zone: time.zoneName, locale: time.locale }),
+    fromJSON: ({ at, zone, locale }) => DateTime.fromISO(at, { zone, locale }),
   },
-  ZonedDateTime: { class: Temporal.ZonedDateTime, fromJSON: (json) => Temporal.ZonedDateTime.from(json) },
-  PlainDate: { class: Temporal.PlainDate, fromJSON: (json) => Temporal.PlainDate.from(json) },
+  ...temporalClasses(),
 };
 
 const row = () => ({
@@ -57,6 +59,15 @@ test("instances of decimal.js, Prisma, Luxon and Temporal survive a replay, also
   assert.deepEqual(await task.result(), RESULT);
   assert.equal((await replayWorkflow(define, history, { classes })).verdict, "same");
   assert.match(JSON.stringify(await replayWorkflow(define, history)), /"failed".*Decimal/);
+});
+
+test("a date from Luxon's CommonJS copy keeps its class and its locale", async () => {
+  const { DateTime: Required } = createRequire(import.meta.url)("luxon");
+  assert.notEqual(Required, DateTime);
+  await using cluster = await testCluster({ members: 1 });
+  const type = (await cluster.connect({ classes })).tasks.define("print", (time) => time.toLocaleString());
+  type.start();
+  assert.equal(await type.run(Required.fromISO("2030-03-30", { locale: "de" })), "30.3.2030");
 });
 
 test("they survive every crash of checkWorkflow", async () => {

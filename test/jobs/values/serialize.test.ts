@@ -83,17 +83,6 @@ test("rows share the accessor of a lost getter, and each reports a read to its o
   assert.deepEqual(readers, ["second", "second"]);
 });
 
-test("a subclass arrives as its registered class, without its own getters", () => {
-  class Gift extends Box {
-    get isWrapped() {
-      return true;
-    }
-  }
-  const gift = copy(new Gift(null));
-  assert.deepEqual([gift.constructor, gift.isEmpty], [Box, true]);
-  assert.throws(() => gift.isWrapped, /"isWrapped"/);
-});
-
 test("structured() keeps registered instances beside its own types", () => {
   const value = { pattern: /a/, none: undefined, box: new Box([new Date(1), new Money(5)]) };
   const got = copy(value, structured());

@@ -18,6 +18,7 @@
 
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { NameForInput } from "../../codec/text-inputs.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { listNames } from "../../kv/list-names.ts";
 import type { StandardSchema } from "../../kv/standard-schema.ts";
@@ -139,9 +140,15 @@ export class Tasks {
     handler: RunningTaskHandler<NoInfer<Parsed>, Out, State, NoInfer<Messages>>,
     options: ValidatedTaskOptions<In, Parsed, Messages>,
   ): TaskDefinition<In, Out, State, Parsed, Messages>;
-  /** Defines a task type and its handler. Use the same options in every client. */
+  /** Defines a task type whose codec decides which classes its input may have. */
   define<In, Out, State = unknown, Messages extends TaskMessages = TaskMessages>(
     name: string,
+    handler: RunningTaskHandler<In, Out, State, NoInfer<Messages>>,
+    options: TaskOptions<ListedErrors, Messages> & { readonly codec: object },
+  ): TaskDefinition<In, Out, State, In, Messages>;
+  /** Defines a task type and its handler. Use the same options in every client. */
+  define<In, Out, State = unknown, Messages extends TaskMessages = TaskMessages>(
+    name: NameForInput<In>,
     handler: RunningTaskHandler<In, Out, State, NoInfer<Messages>>,
     options?: TaskOptions<ListedErrors, Messages>,
   ): TaskDefinition<In, Out, State, In, Messages>;
@@ -159,9 +166,14 @@ export class Tasks {
     name: string,
     options: ValidatedTaskOptions<In, Parsed, Messages>,
   ): TaskType<In, Out, Parsed, Messages>;
-  /** Returns a task type without a handler, for submitting tasks and awaiting their results. */
+  /** Returns a task type without a handler, whose codec decides which classes its input may have. */
   type<In, Out, Messages extends TaskMessages = TaskMessages>(
     name: string,
+    options: TaskOptions<ListedErrors, Messages> & { readonly codec: object },
+  ): TaskType<In, Out, In, Messages>;
+  /** Returns a task type without a handler, for submitting tasks and awaiting their results. */
+  type<In, Out, Messages extends TaskMessages = TaskMessages>(
+    name: NameForInput<In>,
     options?: TaskOptions<ListedErrors, Messages>,
   ): TaskType<In, Out, In, Messages>;
   type<In, Out>(name: string, options: TaskOptions = {}): TaskType<In, Out> {

@@ -175,10 +175,11 @@ export class TaskCodec {
 
   /**
    * Returns the stored form of a message, a reply or an output, which shares no object with `input`.
+   * @param isInput see `serializeArgument`
    * @throws QuorateError `INVALID_ARGUMENT`
    */
-  storeInput(input: unknown, call: string, name: string): unknown {
-    const plain = this.#plainInput(input, call, name);
+  storeInput(input: unknown, call: string, name: string, isInput = false): unknown {
+    const plain = this.#plainInput(input, call, name, isInput);
     return plain === undefined || plain === null ? plain : this.#encrypt(plain);
   }
 
@@ -189,7 +190,7 @@ export class TaskCodec {
     // A client without the codec can submit an input that it has read.
     if (this.#codec === undefined && isUndecoded(input)) return this.#encrypt({ ...input });
     warnIfCopied(this.#type, input);
-    return this.#encrypt(this.#plainInput(input, call, "input"));
+    return this.#encrypt(this.#plainInput(input, call, "input", true));
   }
 
   /** Takes an input as it is now, for a later `storeTaskInput`, which throws if it is invalid. */
@@ -220,11 +221,11 @@ export class TaskCodec {
     return stored;
   }
 
-  #plainInput(input: unknown, call: string, name: string): unknown {
+  #plainInput(input: unknown, call: string, name: string, isInput: boolean): unknown {
     if (input === undefined || input === null) return input;
     if (this.#isPlain) return escaped(new Serialized(stringifyExact(input, call, name, MAX_PAYLOAD_BYTES)));
     if (this.#codec === undefined)
-      return escaped(serializeArgument(input, call, name, MAX_PAYLOAD_BYTES, this.classes));
+      return escaped(serializeArgument(input, call, name, MAX_PAYLOAD_BYTES, this.classes, isInput));
     try {
       return wrap(this.#codec, input, this.classes);
     } catch (error) {

@@ -150,8 +150,9 @@ export function encodeMessageValue(
   given: unknown,
   caller: string,
   name: string,
+  isReply = false,
 ): ByteString {
-  const stored = codec.storeInput(given, caller, name);
+  const stored = codec.storeInput(given, caller, name, !isReply);
   const value = stored === undefined ? "" : encodeJson(stored);
   if (value.length > MAX_MESSAGE_BYTES) {
     throw invalidArgument(

@@ -37,7 +37,13 @@ function requestFor(runner: RequestRunner, { name, occurrence }: Step, id: strin
           );
         }
         if (method === "refuse") is.string(given, caller, "reason");
-        value = encodeMessageValue(runner.parts.typeContext, given, caller, method === "reply" ? "value" : "reason");
+        value = encodeMessageValue(
+          runner.parts.typeContext,
+          given,
+          caller,
+          method === "reply" ? "value" : "reason",
+          true,
+        );
         isAnswered = true;
         return occurrence;
       },
