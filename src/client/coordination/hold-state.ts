@@ -25,6 +25,8 @@ export interface HoldSource {
   readonly callbacks: HolderCallbacks | undefined;
   /** Releases the resource on the server. Called at most once, after `signal` was aborted. */
   drop(): Promise<void>;
+  /** Throws if the release has shown that the resource was lost before it. */
+  assertHeldUntilRelease(): Promise<void> | void;
   report(event: HoldEvent, state: HoldState): void;
 }
 
@@ -87,6 +89,11 @@ export class HoldState {
   assertHeld(): void {
     const reason = this.held ? null : this.reason;
     if (reason !== null) throw reason;
+  }
+
+  /** Call it after the release. @throws QuorateError for a loss that only the release has revealed */
+  async assertHeldUntilRelease(): Promise<void> {
+    await this.#source.assertHeldUntilRelease();
   }
 
   async release(options?: CallOptions): Promise<void> {

@@ -10,8 +10,8 @@
  * the fencing token, increases with each holder. An external resource that rejects tokens lower than the highest it has
  * seen is safe even from a process that was paused in the middle of a write.
  *
- * Not guaranteed: only a leader notices if its key is deleted manually (`eviction.ts`). Guarded writes are rejected in
- * that case.
+ * Not guaranteed: only a leader notices at once if its key is deleted manually (`eviction.ts`). Guarded writes are
+ * rejected in that case, and `run()` rejects when its release finds no key.
  */
 
 import { assert, hasCode, type QuorateError } from "../../errors.ts";
@@ -25,6 +25,7 @@ import { sessionClosed } from "../session/errors.ts";
 import { addToLossReport, reportLostLock } from "../session/loss-report.ts";
 import type { Session } from "../session/session.ts";
 import { holderCallbacksOf } from "../session/shared-session.ts";
+import { evicted } from "./errors.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState, stateOf } from "./hold-state.ts";
 import { runAsHolder } from "./own-holds.ts";
@@ -34,6 +35,18 @@ export interface WaiterKey {
   readonly session: Session;
   readonly key: ByteString;
   readonly revision: number;
+}
+
+/** The keys that were already gone at their release. The holds of a reentrant lock share one. */
+const missingKeys = new WeakSet<WaiterKey>();
+
+/** Deletes a holder's key. */
+export function releaseKey(waiter: WaiterKey): Promise<void> {
+  const { session, key, revision } = waiter;
+  return session.writes.discard(key, revision, () => {
+    // A release that an outage has delayed can find the lease expired, although it outlasted the holder's work.
+    if (session.check()) missingKeys.add(waiter);
+  });
 }
 
 /**
@@ -59,11 +72,8 @@ export class Hold implements HeldLock {
    * @param drop releases the resource, and resolves when others can acquire it. Default: deletes the key
    * @throws QuorateError if the session has already ended
    */
-  constructor(
-    what: string,
-    { session, key, revision }: WaiterKey,
-    drop: () => Promise<void> = () => session.writes.discard(key, revision),
-  ) {
+  constructor(what: string, waiter: WaiterKey, drop: () => Promise<void> = () => releaseKey(waiter)) {
+    const { session, key, revision } = waiter;
     session.assertHeld();
     const callbacks = holderCallbacksOf(session);
     if (callbacks?.isInterrupted === true) throw sessionClosed(session.id);
@@ -79,6 +89,9 @@ export class Hold implements HeldLock {
       lease: session,
       callbacks,
       drop: async () => await drop(),
+      assertHeldUntilRelease: () => {
+        if (missingKeys.has(waiter)) throw evicted(what);
+      },
       report: (event, state) => {
         // A holder that has blocked the event loop may release before anything has noticed the loss.
         const isLost = event === "lost" || (event === "released" && store.clock.now() >= session.heldUntil);
@@ -137,12 +150,14 @@ export class Hold implements HeldLock {
  * @throws QuorateError if the hold was lost before `use` finished
  */
 export async function whileHeld<H extends HeldLock, T>(hold: H, use: (hold: H) => Promise<T>): Promise<T> {
+  let result: T;
   try {
     stateOf(hold)?.beginCallback();
-    const result = await runAsHolder([hold], () => runCallbackOf(hold, () => use(hold)));
+    result = await runAsHolder([hold], () => runCallbackOf(hold, () => use(hold)));
     hold.assertHeld();
-    return result;
   } finally {
     await hold[Symbol.asyncDispose]();
   }
+  await stateOf(hold)?.assertHeldUntilRelease();
+  return result;
 }

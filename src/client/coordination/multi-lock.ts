@@ -151,10 +151,16 @@ export class MultiLock {
   async run<T>(use: (locks: MultiHold) => Promise<T>, options?: CallOptions): Promise<T> {
     is.callback(use, "multiLock.run", "use");
     options = checkOptions("multiLock.run", options, ACQUIRE);
-    await using locks = await this.acquire(options);
-    for (const lock of locks.locks.values()) stateOf(lock)?.beginCallback();
-    const result = await runAsHolder(locks.locks.values(), () => runCallbackOf(locks, () => use(locks)));
-    locks.assertHeld();
+    const locks = await this.acquire(options);
+    let result: T;
+    try {
+      for (const lock of locks.locks.values()) stateOf(lock)?.beginCallback();
+      result = await runAsHolder(locks.locks.values(), () => runCallbackOf(locks, () => use(locks)));
+      locks.assertHeld();
+    } finally {
+      await locks[Symbol.asyncDispose]();
+    }
+    for (const lock of locks.locks.values()) await stateOf(lock)?.assertHeldUntilRelease();
     return result;
   }
 

@@ -32,7 +32,7 @@ import type { Session, SessionSource } from "../session/session.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { Acquirer } from "./acquirer.ts";
 import type { HoldOptions } from "./held-lock.ts";
-import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
+import { Hold, releaseKey, type WaiterKey, whileHeld } from "./hold.ts";
 import { startAcquisition } from "./hold-state.ts";
 import { ACQUIRE, HOLD, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { Reentry } from "./reentry.ts";
@@ -100,10 +100,7 @@ export class Mutex {
       label: options.label ?? processLabel(processIdentity(source.store)),
     });
     if (options.reentrant === true) {
-      this.#reentry = new Reentry(
-        ({ session }) => session.check(),
-        ({ session, key, revision }) => session.writes.discard(key, revision),
-      );
+      this.#reentry = new Reentry(({ session }) => session.check(), releaseKey);
     }
   }
 

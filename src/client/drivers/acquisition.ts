@@ -14,7 +14,7 @@ import { type EndSignal, hasCode, OperationContext } from "../context/operation-
 import { Lifetime } from "../session/lifetime.ts";
 import { failureOf, sendCounted } from "./admission.ts";
 import type { Claim, ClaimDriver, ClaimRequest, Grant } from "./driver.ts";
-import { keyReplaced, leaseClosed } from "./errors.ts";
+import { leaseClosed } from "./errors.ts";
 import { Lease } from "./lease.ts";
 import { Activity, isTransient, outlasts } from "./policy/failure-policy.ts";
 import type { Runtime } from "./runtime.ts";
@@ -210,14 +210,15 @@ export class Acquisition<C extends Claim = Claim> implements EndSignal {
     return this.#lifetime.reason === null ? this.#removal : Promise.resolve();
   }
 
-  /** @throws QuorateError `SESSION_LOST` if the claim turns out to have been lost before its release */
+  /** @throws QuorateError if the claim turns out to have been lost before its release */
   async assertHeldUntilRelease(): Promise<void> {
     // An outer hold of a reentrant lock may still use the claim.
-    if (this.#removal === null || this.claim.wasLost === undefined) return;
-    if (!(await this.#runtime.awaited(this.claim.wasLost()))) return;
+    if (this.#removal === null || this.claim.lossAtRelease === undefined) return;
+    const loss = await this.#runtime.awaited(this.claim.lossAtRelease());
+    if (loss === null) return;
     // A release that was delayed by an outage can find the claim expired, although it outlasted the holder's work.
     if (this.#runtime.clock.now() >= (this.#lease?.heldUntil ?? 0)) return;
-    throw keyReplaced(this.description);
+    throw loss;
   }
 
   async #remove(): Promise<void> {

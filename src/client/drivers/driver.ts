@@ -57,11 +57,10 @@ export interface Claim {
    */
   release(ctx: OperationContext): Promise<void>;
   /**
-   * Called by `run()` after the release. Returns true only if the server has shown that the claim no longer held the
-   * resource, and never because of the claim's own release. Implement it if the application's own writes can destroy a
-   * claim. It must not reject.
+   * Called by `run()` after the release. Returns an error only if the server has shown that the claim no longer held
+   * the resource, and never because of the claim's own release. It must not reject.
    */
-  wasLost?(): Promise<boolean>;
+  lossAtRelease?(): Promise<QuorateError | null>;
 }
 
 export interface LeaderClaim extends Claim {

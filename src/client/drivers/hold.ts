@@ -1,6 +1,5 @@
 import { asContext } from "../../shared/arguments/context.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { whileHeld } from "../coordination/hold.ts";
 import { dispose, HoldState } from "../coordination/hold-state.ts";
 import type { HeldLock } from "../coordination/interfaces.ts";
 import { clientClosed } from "../session/errors.ts";
@@ -23,7 +22,6 @@ export class BackendHold implements HeldLock {
   readonly lease: Pick<Lease, "heldUntil" | "ttlMs" | "lastError">;
   readonly #runtime: Runtime;
   readonly #state: HoldState;
-  readonly #acquisition: Granted["acquisition"];
 
   constructor(
     runtime: Runtime,
@@ -37,13 +35,13 @@ export class BackendHold implements HeldLock {
     this.fence = fence;
     this.lease = lease;
     this.#runtime = runtime;
-    this.#acquisition = acquisition;
     this.#state = new HoldState(this, {
       what: description,
       clock: runtime.clock,
       lease: acquisition,
       callbacks: runtime.callbacks,
       drop,
+      assertHeldUntilRelease: () => acquisition.assertHeldUntilRelease(),
       report(event, state): void {
         countLostSessions(runtime.backend.capabilities.backend, event === "lost" ? 1 : 0);
         // A holder that has blocked the event loop may release before anything has noticed the loss.
@@ -66,13 +64,6 @@ export class BackendHold implements HeldLock {
         });
       },
     });
-  }
-
-  /** Like `whileHeld`, and also rejects for a loss that only the release reveals. */
-  static async run<T>(hold: BackendHold, use: (lock: HeldLock) => Promise<T>): Promise<T> {
-    const result = await whileHeld(hold, use);
-    await hold.#acquisition.assertHeldUntilRelease();
-    return result;
   }
 
   get held(): boolean {

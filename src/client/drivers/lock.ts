@@ -3,6 +3,7 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { CallOptions } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
+import { whileHeld } from "../coordination/hold.ts";
 import { startAcquisition } from "../coordination/hold-state.ts";
 import type { DistributedLockOptions, HeldLock } from "../coordination/interfaces.ts";
 import { monitorOwnHolds, withPermits } from "../coordination/own-holds.ts";
@@ -74,7 +75,7 @@ export class BackendLock {
     is.callback(use, `${this.#settings.kind}.run`, "use");
     options = this.#checked("run", options);
     const assign = startAcquisition(options, this.#settings.kind);
-    return await BackendHold.run(assign(await this.#acquire(options)), use);
+    return await whileHeld(assign(await this.#acquire(options)), use);
   }
 
   #checked(method: string, options: CallOptions | undefined): AcquireOptions {

@@ -261,21 +261,23 @@ export class ExactlyOnceWriter {
   /**
    * Deletes a key if it was created at `createRevision`. Resolves when that key is gone, or when the session has ended
    * and the key will expire with its lease.
+   * @param onMissing called if the first attempt finds no such key. A later attempt may miss it because of an earlier one
    */
-  async discard(key: ByteString, createRevision: number): Promise<void> {
-    await this.deleteIf(key, isCreatedAt(key, createRevision));
+  async discard(key: ByteString, createRevision: number, onMissing?: () => void): Promise<void> {
+    await this.deleteIf(key, isCreatedAt(key, createRevision), onMissing);
   }
 
   /** Like `discard`, but deletes the key if `condition` holds. */
-  async deleteIf(key: ByteString, condition: Compare): Promise<void> {
+  async deleteIf(key: ByteString, condition: Compare, onMissing?: () => void): Promise<void> {
     const request = { compare: [condition], success: [deleteOp(key)], failure: [] };
     const { store } = this.#session;
     using ctx = new OperationContext(store.clock, {}, this.#session);
     const backoff = new Backoff(store.random);
     const options: AdmissionOptions = { signal: ctx.signal, [SESSION_WRITE]: "release" };
-    while (this.#session.check()) {
+    for (let isFirst = true; this.#session.check(); isFirst = false) {
       try {
-        await ctx.race(store.txn(request, options));
+        const { succeeded } = await ctx.race(store.txn(request, options));
+        if (!succeeded && isFirst) onMissing?.();
         return;
       } catch (error) {
         // A closed store cannot renew the lease, so the session is lost.

@@ -131,6 +131,15 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     assert.deepEqual(await entries("foreign"), stored);
   });
 
+  test("run() rejects if its key was deleted just before the release", async () => {
+    await using q = await open();
+    for (const resource of [q.lock("gone"), q.semaphore("gone", { permits: 2 }), q.election("gone")])
+      await assert.rejects(
+        resource.run(() => server.call("DELETE", "kv/gone/?recurse")),
+        { code: "SESSION_LOST" },
+      );
+  });
+
   test("a holder notices that its key was deleted", async () => {
     await using q = await open();
     const held = await q.lock("deleted").acquire();

@@ -34,6 +34,15 @@ describe("a lock's key on Redis", { skip: missing(REDIS), timeout: 120_000 }, ()
     );
   });
 
+  test("run() of a semaphore or an election rejects if its key was deleted", async () => {
+    await using q = await open();
+    for (const resource of [q.semaphore("pool", { permits: 1 }), q.election("leader")])
+      await assert.rejects(
+        resource.run(() => server.cli("FLUSHALL")),
+        { code: "SESSION_LOST", message: /deleted/ },
+      );
+  });
+
   test("run() also rejects if the lock passes to another caller of its client", async () => {
     await using q = await open();
     const lock = q.lock("shared");

@@ -47,6 +47,17 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
 
   describe("lost responses", () => lostResponses(() => ({ server, admin })));
 
+  test("run() rejects if its znode was deleted just before the release", async () => {
+    for (const [path, resource] of [
+      ["/gone-lock", q.lock("gone-lock")],
+      ["/gone-writer", q.readWriteLock("gone-writer").write],
+      ["/gone-pool/leases", q.semaphore("gone-pool", { permits: 1 })],
+    ]) {
+      const evict = async () => await promisify(admin.remove.bind(admin))(`${path}/${(await children(path))[0]}`, -1);
+      await assert.rejects(resource.run(evict, LIMIT), { code: "EVICTED" });
+    }
+  });
+
   test("invalid URLs are rejected", async () => {
     const problems = {
       [`${server.url}?dialect=java`]: /dialect.*"curator".*"kazoo"/,

@@ -48,8 +48,8 @@ export interface Layout {
   contenders(state: Snapshot): readonly Entry[];
   /** Acquires the lock or permit, unless the state has changed. The last entry written is the holder's. */
   take(state: Snapshot, session: string, value: string): Promise<Outcome>;
-  /** Removes the session's keys, so that the end of the session starts no lock delay. */
-  leave(session: string): Promise<void>;
+  /** Removes the session's keys, so that the end of the session starts no lock delay. Returns whether it was a holder. */
+  leave(session: string): Promise<boolean>;
 }
 
 export function driverOf(environment: ClaimEnvironment, layout: Layout): LockDriver<LeaderClaim> {
@@ -69,6 +69,10 @@ export function driverOf(environment: ClaimEnvironment, layout: Layout): LockDri
   };
 }
 
+function keyLost(description: string): QuorateError {
+  return leaseLost(description, "its key was deleted or its Consul session was destroyed");
+}
+
 class ConsulClaim implements Claim {
   readonly #environment: ClaimEnvironment;
   readonly #api: ConsulApi;
@@ -80,6 +84,8 @@ class ConsulClaim implements Claim {
   /** Whether the key may be, or may later become, locked without the claim knowing. */
   #isUncertain = false;
   #isRemoved = false;
+  #isReleaseSent = false;
+  #wasMissing = false;
   #stopWatching: (() => void) | undefined;
 
   constructor(environment: ClaimEnvironment, layout: Layout, request: ClaimRequest) {
@@ -115,7 +121,11 @@ class ConsulClaim implements Claim {
     this.#stopWatching?.();
     let refusal: unknown;
     try {
-      if (!this.#isRemoved && (this.#fence > 0 || this.#isUncertain)) await this.#layout.leave(session.id);
+      if (!this.#isRemoved && (this.#fence > 0 || this.#isUncertain)) {
+        const isFirst = !this.#isReleaseSent;
+        this.#isReleaseSent = true;
+        this.#wasMissing = !(await this.#layout.leave(session.id)) && isFirst;
+      }
       this.#isRemoved = true;
     } catch (error) {
       if (!hasCode(error, "UNAVAILABLE")) shared.retire();
@@ -132,6 +142,10 @@ class ConsulClaim implements Claim {
       }),
     );
     if (refusal !== undefined) throw refusal;
+  }
+
+  async lossAtRelease(): Promise<QuorateError | null> {
+    return this.#wasMissing ? keyLost(this.#request.description) : null;
   }
 
   async proclaim(value: string, ctx: OperationContext): Promise<boolean> {
@@ -191,8 +205,7 @@ class ConsulClaim implements Claim {
     const timer = nodeClock.after(WATCH_AFTER_MS, () => {
       ctx = new OperationContext(nodeClock, {}, lease);
       void this.#follow(session, ctx, async (entry) => {
-        if (entry?.CreateIndex !== this.#fence)
-          lost(leaseLost(description, "its key was deleted or its Consul session was destroyed"));
+        if (entry?.CreateIndex !== this.#fence) lost(keyLost(description));
       });
     });
     // The session's error does not name the resource.

@@ -58,10 +58,11 @@ function lockLayout(api: ConsulApi, Key: string, description: string): Layout {
       ]);
     },
     async leave(Session) {
-      await transact(api, description, [
+      const outcome = await transact(api, description, [
         { Verb: "check-session", Key, Session },
         { Verb: "delete", Key },
       ]);
+      return outcome !== "conflict";
     },
   };
 }

@@ -33,7 +33,8 @@ interface HolderList {
 /** The releases of one semaphore that are in progress. They share a write, because each changes the same list. */
 interface Releases {
   readonly sessions: Set<string>;
-  readonly done: Promise<void>;
+  /** Resolves with the sessions that were holders. */
+  readonly done: Promise<ReadonlySet<string>>;
 }
 
 export function semaphoreDrivers(environment: ClaimEnvironment): (name: string, permits: number) => LockDriver {
@@ -95,7 +96,7 @@ class SemaphoreLayout implements Layout {
     return "delayed";
   }
 
-  leave(session: string): Promise<void> {
+  async leave(session: string): Promise<boolean> {
     let releases = this.#releases.get(this.key);
     if (releases === undefined) {
       const sessions = new Set([session]);
@@ -103,10 +104,11 @@ class SemaphoreLayout implements Layout {
       this.#releases.set(this.key, releases);
     }
     releases.sessions.add(session);
-    return releases.done;
+    return (await releases.done).has(session);
   }
 
-  async #remove(sessions: Set<string>): Promise<void> {
+  async #remove(sessions: Set<string>): Promise<ReadonlySet<string>> {
+    const holders = new Set<string>();
     try {
       while (sessions.size > 0) {
         const batch = [...sessions].slice(0, MAX_OPERATIONS - 1);
@@ -116,8 +118,12 @@ class SemaphoreLayout implements Layout {
         const others = list?.holders.filter((holder) => !batch.includes(holder)) ?? [];
         if (list !== null && others.length < list.holders.length) operations.unshift(this.#store(list, others));
         if ((await transact(this.#api, this.#description, operations)) === "conflict") continue;
-        for (const session of batch) sessions.delete(session);
+        for (const session of batch) {
+          sessions.delete(session);
+          if (list?.holders.includes(session) === true) holders.add(session);
+        }
       }
+      return holders;
     } finally {
       this.#releases.delete(this.key);
     }

@@ -1,12 +1,13 @@
 /** One contender for a Lease. Every write is conditional on the version read, so its calls may overlap and be repeated. */
 
-import { InvariantViolation } from "../../../errors.ts";
+import { InvariantViolation, type QuorateError } from "../../../errors.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { nodeIdentity } from "../../connection/node-identity.ts";
 import { processLabel } from "../../connection/process-identity.ts";
 import { isRetryable, type OperationContext } from "../../context/operation-context.ts";
 import type { ClaimRequest, Grant, LeaderClaim } from "../../drivers/driver.ts";
+import { leaseLost } from "../../drivers/errors.ts";
 import type { RequestOptions } from "./api.ts";
 import {
   type HolderRecord,
@@ -37,6 +38,9 @@ export class LeaseClaim implements LeaderClaim {
   /** The Lease that an acquiring write was based on, if the outcome of that write is unknown. */
   #unconfirmed: LeaseObject | null = null;
   #fence = 0n;
+  /** Whether a write that releases the Lease may have been applied without a response that says so. */
+  #mayBeReleased = false;
+  #wasMissing = false;
 
   constructor(resource: LeaseResource, request: ClaimRequest, durationSeconds: number) {
     this.#resource = resource;
@@ -68,8 +72,17 @@ export class LeaseClaim implements LeaderClaim {
 
   async release(ctx: OperationContext): Promise<void> {
     if (this.#written === null && this.#unconfirmed === null) return;
-    let lease = this.#written ?? (await this.#resource.read(ctx)).lease;
-    while (!(await this.#leave(lease, ctx))) ({ lease } = await this.#resource.read(ctx));
+    try {
+      let lease = this.#written ?? (await this.#resource.read(ctx)).lease;
+      while (!(await this.#leave(lease, ctx))) ({ lease } = await this.#resource.read(ctx));
+      this.#wasMissing = !this.#mayBeReleased && this.#ownRecord(lease) === null;
+    } finally {
+      this.#mayBeReleased = true;
+    }
+  }
+
+  async lossAtRelease(): Promise<QuorateError | null> {
+    return this.#wasMissing ? leaseLost(this.#request.description, "its Lease was deleted or taken over") : null;
   }
 
   /**
@@ -159,9 +172,13 @@ export class LeaseClaim implements LeaderClaim {
     const resource = this.#resource;
     if (this.#ownRecord(lease) !== null) {
       const released = withHolder(lease, resource.primitive, null);
+      const onRepeat = (): void => {
+        this.#mayBeReleased = true;
+      };
       // Keep the Lease if a write is unconfirmed: after a deletion, a delayed create request would succeed.
-      if (isDisposable(released) && this.#unconfirmed === null) return await resource.remove(released, signal);
-      return (await resource.write(released, { signal })) !== null;
+      if (isDisposable(released) && this.#unconfirmed === null)
+        return await resource.remove(released, { signal, onRepeat });
+      return (await resource.write(released, { signal, onRepeat })) !== null;
     }
     const canStillApply =
       this.#unconfirmed !== null && this.#unconfirmed.metadata.resourceVersion === lease.metadata.resourceVersion;

@@ -106,16 +106,16 @@ export class LeaseResource {
   }
 
   /** Deletes a released Lease, or stores it if deletion is forbidden. Returns false if it has changed since it was read. */
-  async remove(lease: LeaseObject, signal: AbortSignal): Promise<boolean> {
+  async remove(lease: LeaseObject, options: RequestOptions): Promise<boolean> {
     const { uid, resourceVersion } = lease.metadata;
     try {
-      await this.#api.request("DELETE", this.#path, { preconditions: { uid, resourceVersion } }, { signal });
+      await this.#api.request("DELETE", this.#path, { preconditions: { uid, resourceVersion } }, options);
       return true;
     } catch (error) {
       if (hasCode(error, "CONFLICT", "KEY_NOT_FOUND")) return false;
       // Just after a connection failure, a permission error arrives as the cause of a retryable error.
       if (!hasCode(error, "PERMISSION_DENIED") && !hasCode((error as Error).cause, "PERMISSION_DENIED")) throw error;
-      const isStored = (await this.write(lease, { signal })) !== null;
+      const isStored = (await this.write(lease, options)) !== null;
       logOf(this.#clock).warnOnce(
         'the Leases of released locks are kept: grant the verb "delete" on leases to remove them',
         "QUORATE_KUBERNETES_RBAC",

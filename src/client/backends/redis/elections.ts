@@ -36,6 +36,7 @@ export class Elections {
     return {
       acquire: (ctx) => entry.acquire(ctx),
       release: () => entry.release(),
+      lossAtRelease: () => entry.lossAtRelease(),
       proclaim: async (value, ctx) =>
         (await this.#context.connection.run(PROCLAIM, [key], [entry.id, value, String(++version)], undefined, ctx)) ===
         1,

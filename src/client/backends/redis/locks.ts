@@ -6,6 +6,7 @@
 import { nextIteration, nodeClock } from "../../../shared/node/clock.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
 import type { Claim, ClaimRequest, Grant, LockDriver } from "../../drivers/driver.ts";
+import { keyReplaced } from "../../drivers/errors.ts";
 import { readContenders } from "./contenders.ts";
 import type { Context } from "./context.ts";
 import { lockKeys } from "./keys.ts";
@@ -131,13 +132,13 @@ class Batch {
     await this.#entry?.pending?.catch(() => undefined);
   }
 
-  join({ waiting }: ClaimRequest): Claim {
+  join({ waiting, description }: ClaimRequest): Claim {
     const member: Member = { index: this.#size++, waiting, wake: null };
     this.#members.push(member);
     return {
       acquire: (ctx) => this.#acquire(member, ctx),
       release: () => this.#leave(member),
-      wasLost: async () => (await this.#entry?.wasLost()) === true,
+      lossAtRelease: async () => ((await this.#entry?.wasLost()) === true ? keyReplaced(description) : null),
     };
   }
 

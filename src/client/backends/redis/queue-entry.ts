@@ -1,9 +1,11 @@
 /** Implements the client side of the wait queue in `scripts/queue.ts`. */
+import type { QuorateError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { nextIteration, nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode, type OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
 import type { Claim, ClaimRequest, Grant } from "../../drivers/driver.ts";
+import { leaseLost } from "../../drivers/errors.ts";
 import type { Script } from "./connection/connection.ts";
 import type { Context } from "./context.ts";
 import { Listener } from "./notifications.ts";
@@ -95,6 +97,10 @@ export class QueueEntry implements Claim {
     const release = this.#release();
     this.#releasing = release.catch(() => undefined);
     return release;
+  }
+
+  async lossAtRelease(): Promise<QuorateError | null> {
+    return this.#wasNotHolder ? leaseLost(this.#description, "its key was deleted before the release") : null;
   }
 
   /** Before the release, as when the lock has passed to the next member of a batch, it asks the server. */

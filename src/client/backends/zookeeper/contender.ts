@@ -38,6 +38,8 @@ export class Contender {
   #node: { readonly path: string; readonly stat: Stat } | null = null;
   #mayExist = false;
   #removing = false;
+  #isDeletionSent = false;
+  #wasMissing = false;
   #watchTimer: Scheduled | null = null;
 
   constructor(settings: ContenderSettings) {
@@ -121,9 +123,19 @@ export class Contender {
     await this.delete(await ctx.race(session.connect()));
   }
 
+  /** Returns an error if the first attempt to delete the znode has not found it. */
+  async lossAtRelease(): Promise<QuorateError | null> {
+    return this.#wasMissing ? evicted(this.settings.request.description) : null;
+  }
+
   protected async delete(connection: Connection): Promise<void> {
     if (this.#node === null) await this.#find(connection);
-    if (this.#node !== null) await connection.send(connection.protocol.delete(this.#node.path), Status.noNode);
+    if (this.#node !== null) {
+      const isFirst = !this.#isDeletionSent;
+      this.#isDeletionSent = true;
+      const deleted = await connection.send(connection.protocol.delete(this.#node.path), Status.noNode);
+      this.#wasMissing = isFirst && deleted === null;
+    }
     this.#node = null;
     this.#mayExist = false;
   }

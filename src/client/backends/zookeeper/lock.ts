@@ -32,6 +32,7 @@ export function lockDriver(context: Context, parent: string, role: Role): LockDr
           }
         },
         release: (ctx) => use.endAfter(waiter.remove(ctx)),
+        lossAtRelease: () => waiter.lossAtRelease(),
         proclaim: async (value, ctx) => !session.ended && waiter.setValue(await ctx.race(session.connect()), value),
       };
     },

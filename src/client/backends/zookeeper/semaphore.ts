@@ -2,6 +2,7 @@
  * Implements the semaphore of Curator and kazoo: the first waiter in a queue waits for a free permit, takes it, and
  * leaves the queue.
  */
+import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { mismatch } from "../../coordination/errors.ts";
@@ -68,6 +69,10 @@ export class SemaphoreClaim implements Claim {
     const holders = this.#holders.get(this.#key);
     if (holders?.delete(this) === true && holders.size === 0) this.#holders.delete(this.#key);
     return this.#use.endAfter(this.#permit.remove(ctx).then(() => this.#waiter.remove(ctx)));
+  }
+
+  lossAtRelease(): Promise<QuorateError | null> {
+    return this.#permit.lossAtRelease();
   }
 
   async #takePermit(connection: Connection, ctx: OperationContext): Promise<boolean> {
