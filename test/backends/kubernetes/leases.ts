@@ -1,4 +1,6 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
+import { connect, createServer } from "node:net";
 import { json } from "node:stream/consumers";
 import { it } from "node:test";
 import { type LeaseObject, microTime, writtenAt } from "../../../src/client/backends/kubernetes/layout.ts";
@@ -46,6 +48,41 @@ export function leaseTests(server: ApiServer): void {
     await q.lock("theirs").run(() => patch("theirs", { metadata: { annotations: { team: "a" } } }), CALL);
     const { metadata, spec } = await read("theirs");
     assert.deepEqual([metadata.annotations, spec?.holderIdentity, spec?.leaseTransitions], [{ team: "a" }, "", 1]);
+  });
+
+  it("run() rejects if its Lease was deleted, and leaves the next holder alone", async () => {
+    await using q = await connectTo(server);
+    await using other = await connectTo(server);
+    const evict = () => server.call("DELETE", `${LEASES}/gone`);
+    await assert.rejects(q.election("gone").run(evict, "leader", CALL), { code: "SESSION_LOST" });
+    const running = q
+      .lock("gone")
+      .run(() => evict().then(() => other.lock("gone").acquire({ ...CALL, detached: true })), CALL);
+    await assert.rejects(running, { code: "SESSION_LOST", message: /deleted or taken over/ });
+    assert.equal(await tryWithNewClient("gone"), false);
+  });
+
+  it("reuses its connections if tls-server-name is an IP address, and checks that address", async (t) => {
+    let connections = 0;
+    const tunnel = createServer((near) => {
+      connections++;
+      const far = connect(server.port, "127.0.0.1").on("error", () => near.destroy());
+      near
+        .on("error", () => far.destroy())
+        .pipe(far)
+        .pipe(near);
+    });
+    t.after(() => tunnel.close());
+    await once(tunnel.listen(0, "127.0.0.1"), "listening");
+    const named = (name) => ({
+      cluster: { server: `https://127.0.0.1:${tunnel.address().port}`, "tls-server-name": name },
+    });
+    await using q = await connectTo(server, named("127.0.0.1"));
+    const before = connections;
+    for (let n = 0; n < 10; n++) await q.lock("pooled").run(async () => undefined, CALL);
+    // The locks take 30 requests, and a slow one is repeated on another connection.
+    assert.ok(connections - before < 15, `${connections - before} new connections`);
+    await assert.rejects(connectTo(server, named("127.0.0.8"), { connectTimeoutMs: 10_000 }), /127\.0\.0\.8/);
   });
 
   it("keeps a Lease held until both its lock and its election are released", async () => {

@@ -3,7 +3,6 @@ import { readFileSync } from "node:fs";
 import type { AgentOptions, RequestOptions } from "node:https";
 import { hasKeyText } from "../../../shared/arguments/secret-text.ts";
 import { Trust } from "../../../shared/node/trust.ts";
-import { expectServer } from "../../connection/grpc/tls.ts";
 import { authFailed } from "../../drivers/errors.ts";
 import type { ClusterConfig } from "./config.ts";
 import type { ClientLibrary, KubeConfig } from "./library.ts";
@@ -68,6 +67,6 @@ export class Credentials {
     if (impersonatedUser) headers["Impersonate-User"] = impersonatedUser;
     const { ca, cert, key, servername, rejectUnauthorized = true } = options;
     const trust = ca ? Trust.of([ca].flat().join("\n")).options : {};
-    return { headers, tls: { ...trust, cert, key, rejectUnauthorized, ...expectServer(servername) } };
+    return { headers, tls: { ...trust, cert, key, rejectUnauthorized, ...(servername && { servername }) } };
   }
 }

@@ -10,6 +10,7 @@ import { isDeepStrictEqual } from "node:util";
 import type { Clock, Scheduled } from "../../../environment.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { HttpClient, HttpFailure, type HttpRequest, type HttpResponse } from "../../../shared/node/http-client.ts";
+import { expectServer } from "../../connection/grpc/tls.ts";
 
 /** How long a request may go without a response before its connection is suspect. */
 const SUSPECT_MS = 2_000;
@@ -30,8 +31,9 @@ class Pool {
   /** The number of requests, including those that wait for a connection. */
   users = 0;
 
-  constructor(options: AgentOptions) {
-    this.client = new HttpClient(options);
+  constructor({ servername, ...options }: AgentOptions) {
+    // `expectServer` may return a new function, so its result must not be among the options that `Pools` compares.
+    this.client = new HttpClient({ ...options, ...expectServer(servername) });
   }
 
   longestWaitMs(now: number): number {
