@@ -14,6 +14,11 @@ export function writeLock(key: ByteString): ByteString {
   return `${WRITES}${key}`;
 }
 
+/** Such a write lock names no transaction, and only delays new readers; see `waiting-write.ts`. */
+export function isOfWaitingWrite({ value }: KeyValue): boolean {
+  return value === "";
+}
+
 /** Returns the key range that holds the write locks on a range of keys. */
 export function writeLocks({ key, rangeEnd }: KeyRange): KeyRange {
   if (rangeEnd === "") return { key: writeLock(key), rangeEnd: "" };

@@ -1,6 +1,7 @@
 /**
  * Gives a write priority over distributed transactions that only read its keys, whose locks may overlap without a gap.
- * While it waits, it holds the write locks of those keys, so that no new reader prepares.
+ * While it waits, it holds the write locks of those keys, so that new readers wait. A branch that has already read a key
+ * goes first (`transactions/store/locks.ts`).
  *
  * Correctness never depends on these locks. They are attached to leases, so other local writes ignore them and cannot
  * deadlock. The leases are never renewed, which limits the delay that a crash or a transaction in doubt causes.

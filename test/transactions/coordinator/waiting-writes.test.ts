@@ -1,6 +1,7 @@
 /** A local write that waits for distributed transactions that only read its keys, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { putOp } from "../../../src/client/kv/requests.ts";
 import { kvParticipant, put, remove } from "../../../src/core.ts";
 import { etcdErrors } from "../../../src/shared/wire/etcd-errors.ts";
 import { TransactionWorld } from "./world.ts";
@@ -181,4 +182,84 @@ test("a waiting write does not replace the lock of a branch that has prepared si
   });
   await assert.rejects(world.runUntil(append(writer.q, ["a"])), { code: "CONFLICT", message: /quorate-2/ });
   assert.equal(world.value("txn/write/a"), "quorate-2");
+});
+
+/** Returns a branch that has done `work` before a write of "a" began to wait behind a reader in doubt. */
+async function beforeWaitingWrite(work) {
+  const setup = await withReaderInDoubt();
+  const { world, participant, writer, locks } = setup;
+  const branch = await participant.begin("quorate-2", {});
+  await world.runUntil(work(branch.handle));
+  const written = append(writer.q, ["a"]);
+  await world.advance(500);
+  assert.deepEqual(locks(), ["txn/write/a"]);
+  return { ...setup, branch, written };
+}
+
+for (const [title, read] of Object.entries({
+  key: (keys) => keys.get("a"),
+  range: (keys) => keys.range({ prefix: "a" }),
+})) {
+  test(`a branch that has read a ${title} prepares before a waiting write, which then waits for it`, async () => {
+    const { world, participant, branch, written } = await beforeWaitingWrite(read);
+    assert.equal(await world.runUntil(branch.prepare({})), "yes");
+    await world.runUntil(participant.commit("quorate-1", {}));
+    await world.advance(1_000);
+    assert.equal(world.value("a"), null);
+    await world.runUntil(participant.commit("quorate-2", {}));
+    await world.runUntil(written);
+    assert.equal(world.value("a"), "+");
+  });
+
+  test(`a branch that has read a ${title} commits alone while the write still waits`, async () => {
+    for (const more of [(keys) => keys.put("order", "placed"), (keys) => keys.get("b")]) {
+      const { world, participant, branch, written, locks } = await beforeWaitingWrite((keys) =>
+        read(keys).then(() => more(keys)),
+      );
+      await world.runUntil(branch.commitAlone({}));
+      assert.deepEqual(locks(), ["txn/write/a"]);
+      await world.runUntil(participant.commit("quorate-1", {}));
+      await world.runUntil(written);
+    }
+  });
+}
+
+test("a branch that updates the key goes first, and neither update is lost", async () => {
+  const update = (keys) => keys.get("a").then(() => keys.put("a", "branch"));
+  const { world, participant, branch, written, locks } = await beforeWaitingWrite(update);
+  await world.runUntil(participant.commit("quorate-1", {}).then(() => branch.prepare({})));
+  await world.advance(1_000);
+  assert.deepEqual([locks(), world.value("a")], [["txn/write/a"], null]);
+  await world.runUntil(participant.commit("quorate-2", {}));
+  await world.runUntil(written);
+  assert.equal(world.value("a"), "branch+");
+});
+
+test("a branch does not ignore a prepared lock that has replaced that of a waiting write", async (t) => {
+  const world = new TransactionWorld(1);
+  const [{ q, store }, other] = [world.startProcess(), world.startProcess()];
+  const branch = await kvParticipant("other", q.kv).begin("quorate-1", {});
+  await world.runUntil(branch.handle.get("a"));
+  await world.runUntil(other.store.txn({ compare: [], success: [putOp("txn/write/a", "")], failure: [] }));
+  const txn = store.txn.bind(store);
+  t.mock.method(store, "txn").mock.mockImplementationOnce(async (...request) => {
+    const result = await txn(...request);
+    await other.store.txn({ compare: [], success: [putOp("txn/write/a", "quorate-2")], failure: [] });
+    return result;
+  });
+  await assert.rejects(world.runUntil(branch.prepare({})), { code: "CONFLICT" });
+});
+
+test("a branch that needs too many comparisons to go first has a conflict", async () => {
+  const { world, participant, writer } = await withReaderInDoubt();
+  const keys = Array.from({ length: 60 }, (_, n) => `k/${n}`);
+  await world.runUntil(Promise.all(keys.map((key) => writer.q.kv.put(key, ""))));
+  const [slow, branch] = [await participant.begin("quorate-2", {}), await participant.begin("quorate-3", {})];
+  for (const { handle } of [slow, branch]) await world.runUntil(handle.range({ prefix: "k/" }));
+  await world.runUntil(slow.prepare({}));
+  const written = append(writer.q, keys.slice(0, 12));
+  await world.advance(500);
+  await assert.rejects(world.runUntil(branch.prepare({})), { code: "CONFLICT", message: /a waiting write/ });
+  await world.runUntil(participant.commit("quorate-2", {}));
+  await world.runUntil(written);
 });

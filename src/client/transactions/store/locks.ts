@@ -3,6 +3,7 @@
 import type { ByteString, Compare, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { isWithin } from "../../kv/key-range.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
+import { isOfWaitingWrite } from "../../kv/lock-keys.ts";
 import { comparison, getOp, isAbsent, prefixRange } from "../../kv/requests.ts";
 import type { TransactionName } from "../participant.ts";
 import { decodeRanges, RANGES, rangeLock, writeLocks } from "./layout.ts";
@@ -38,6 +39,38 @@ export function noWriteLocks(range: KeyRange, held: Iterable<ByteString>): Compa
   }
   if (from < rangeEnd) gaps.push(isAbsent(from, rangeEnd));
   return gaps;
+}
+
+/**
+ * The locks of waiting writes that a branch ignores, because it has already read their keys. Such a write has not happened
+ * yet, and will find the branch's locks or its changes.
+ */
+export class OvertakenLocks {
+  /** Lists the write locks on what the branch has read. They belong in the request's failure branch. */
+  readonly reads: readonly RequestOp[];
+  readonly #revisions = new Map<ByteString, number>();
+
+  constructor(readKeys: Iterable<ByteString>, readRanges: readonly KeyRange[]) {
+    const singleKeys = [...readKeys].filter((key) => !readRanges.some((range) => isWithin(range, key)));
+    const locks = [...singleKeys.map((key) => ({ key, rangeEnd: "" })), ...readRanges].map(writeLocks);
+    this.reads = locks.map(({ key, rangeEnd }) => getOp(key, { rangeEnd }));
+  }
+
+  get keys(): readonly ByteString[] {
+    return [...this.#revisions.keys()];
+  }
+
+  /** Comparisons that hold unless another lock has taken the place of one of these. */
+  get compare(): readonly Compare[] {
+    return [...this.#revisions].map(([lock, revision]) => comparison(lock, { modRevision: revision + 1 }, "<"));
+  }
+
+  /** Takes the results of `reads`. Returns true if they have a waiting write that the request did not ignore. */
+  learn(locks: readonly KeyValue[]): boolean {
+    const added = locks.filter((lock) => isOfWaitingWrite(lock) && this.#revisions.get(lock.key) !== lock.modRevision);
+    for (const { key, modRevision } of added) this.#revisions.set(key, modRevision);
+    return added.length > 0;
+  }
 }
 
 /** One request's check that no range lock covers the keys that it writes. */

@@ -53,7 +53,7 @@ import {
   writeLock,
   writeLocks,
 } from "./layout.ts";
-import { type Locking, noWriteLocks, RangeLocks } from "./locks.ts";
+import { type Locking, noWriteLocks, OvertakenLocks, RangeLocks } from "./locks.ts";
 import { permissionChecks, transactWith } from "./staged-writes.ts";
 import { validateReads } from "./validate-reads.ts";
 
@@ -320,18 +320,24 @@ export class StoreBranch implements Branch<StoreBranch> {
     extraCompares: readonly Compare[] = [],
     staged: readonly StagedWrite[] = [],
   ): Promise<void> {
+    const overtaken = new OvertakenLocks(
+      this.#reads.keys(),
+      this.#ranges.map(({ range }) => range),
+    );
     for (;;) {
       const rangeLocks = this.#rangeLocks.check([...this.#writes.keys()]);
+      const ignored = overtaken.keys;
       const compare = [
         ...[...this.#reads].map(([readKey, modRevision]) => comparison(readKey, { modRevision })),
         ...[...this.#reads.keys()]
           .filter((readKey) => !this.#writes.has(readKey))
-          .flatMap((readKey) => this.#noWriteLocks({ key: readKey, rangeEnd: "" })),
+          .flatMap((readKey) => this.#noWriteLocks({ key: readKey, rangeEnd: "" }, ignored)),
         ...this.#ranges.flatMap(({ range, revision }) => [
           comparison(range.key, { modRevision: revision + 1 }, "<", range.rangeEnd),
-          ...this.#noWriteLocks(range),
+          ...this.#noWriteLocks(range, ignored),
         ]),
-        ...[...this.#writes.keys()].flatMap((writtenKey) => this.#noLocks(writtenKey)),
+        ...overtaken.compare,
+        ...[...this.#writes.keys()].flatMap((writtenKey) => this.#noLocks(writtenKey, ignored)),
         ...(this.#writes.size === 0 ? [] : [rangeLocks.compare]),
         ...[...(this.#submissions?.unique.keys() ?? [])].flatMap((key) => [
           isAbsent(key),
@@ -341,7 +347,7 @@ export class StoreBranch implements Branch<StoreBranch> {
         ...[...this.#held].map(([lock, revision]) => isCreatedAt(lock, revision)),
         ...extraCompares,
       ];
-      const request = { compare, success, failure: [rangeLocks.read] };
+      const request = { compare, success, failure: [rangeLocks.read, ...overtaken.reads] };
       let result: TxnResult & { readonly header: { readonly revision: number } };
       try {
         // Not wrapped in `ctx.race`, so that a write that was already sent is reported as having an unknown outcome.
@@ -349,10 +355,15 @@ export class StoreBranch implements Branch<StoreBranch> {
           ? this.#store.txn(request, ctx.callOptions())
           : transactWith(this.#store, request, staged, ctx));
       } catch (error) {
-        throw hasCode(error, "TOO_MANY_OPS") ? this.#tooLarge(compare.length, error) : error;
+        if (!hasCode(error, "TOO_MANY_OPS")) throw error;
+        if (ignored.length === 0) throw this.#tooLarge(compare.length, error);
+        // The request has fitted without the comparisons for the ignored locks, so a retry can succeed.
+        throw conflict(`a waiting write has locked keys that the transaction read in ${this.#participant}`);
       }
       if (result.succeeded) return;
-      if (rangeLocks.explain(rangeAt(result.responses, 0).kvs, result.header.revision) !== "outdated") {
+      const ranges = rangeLocks.explain(rangeAt(result.responses, 0).kvs, result.header.revision);
+      const hasLearned = overtaken.learn(overtaken.reads.flatMap((_, at) => rangeAt(result.responses, at + 1).kvs));
+      if (ranges === "locked" || (ranges === "passed" && !hasLearned)) {
         const error = conflict(
           `another client changed or locked keys that the transaction uses in ${this.#participant}`,
         );
@@ -418,17 +429,17 @@ export class StoreBranch implements Branch<StoreBranch> {
   }
 
   /** Returns comparisons that hold if no other transaction has a write lock in the range. */
-  #noWriteLocks(range: KeyRange): Compare[] {
-    return noWriteLocks(range, this.#held.keys());
+  #noWriteLocks(range: KeyRange, ignored: readonly ByteString[] = []): Compare[] {
+    return noWriteLocks(range, [...this.#held.keys(), ...ignored]);
   }
 
   /** Returns comparisons that hold if no other transaction has a read or write lock on the key. */
-  #noLocks(key: ByteString): Compare[] {
+  #noLocks(key: ByteString, ignored: readonly ByteString[] = []): Compare[] {
     const readers = this.#held.has(readLock(key, this.#name))
       ? othersReadLocks(key, this.#name)
       : [prefixRange(readLock(key, ""))];
     return [
-      ...this.#noWriteLocks({ key, rangeEnd: "" }),
+      ...this.#noWriteLocks({ key, rangeEnd: "" }, ignored),
       ...readers.map((range) => isAbsent(range.key, range.rangeEnd)),
     ];
   }

@@ -10,6 +10,7 @@ import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { CallOptions, Store } from "../../connection/store.ts";
 import { isWithin } from "../../kv/key-range.ts";
 import type { KeyRange } from "../../kv/list-and-watch.ts";
+import { isOfWaitingWrite } from "../../kv/lock-keys.ts";
 import { readNamed } from "../../kv/multi-read.ts";
 import { getOp, prefixRange } from "../../kv/requests.ts";
 import { writeLock, writeLocks } from "./layout.ts";
@@ -27,13 +28,14 @@ export async function validateReads(
   const isInRange = (key: ByteString): boolean => ranges.some((range) => isWithin(range, key));
   const keysOf = ({ key, rangeEnd }: KeyRange): RequestOp => getOp(key, { rangeEnd, keysOnly: true });
   const singleKeys = [...reads.keys()].filter((key) => !isInRange(key)).map((key) => ({ key, rangeEnd: "" }));
-  const ops = { locks: keysOf(writeLocks(prefixRange(""))), found: [...ranges, ...singleKeys].map(keysOf) };
+  const { key: from, rangeEnd } = writeLocks(prefixRange(""));
+  const ops = { locks: getOp(from, { rangeEnd }), found: [...ranges, ...singleKeys].map(keysOf) };
   const { locks, found } = await readNamed(store, ops, call);
   const current = new Map(found.flatMap(({ kvs }) => kvs).map(({ key, modRevision }) => [key, modRevision]));
   const isUnchanged =
     [...reads].every(([key, revision]) => (current.get(key) ?? 0) === revision) &&
     [...current.keys()].every((key) => reads.has(key));
   if (!isUnchanged) return "changed";
-  const locked = locks.kvs.map(({ key }) => key.slice(writeLock("").length));
+  const locked = locks.kvs.filter((lock) => !isOfWaitingWrite(lock)).map(({ key }) => key.slice(writeLock("").length));
   return locked.some((key) => reads.has(key) || isInRange(key)) ? "locked" : "as read";
 }
