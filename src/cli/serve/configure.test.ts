@@ -331,3 +331,27 @@ test("the hint for a key of etcd 3.3's peer section names the key to write there
   const { problems } = await read("--config-file f");
   assert.match(problems.join(), /in peer-transport-security, write client-cert-auth$/);
 });
+
+test("a data directory that has kept its quotes is refused, unless it exists", async () => {
+  for (const QUORATE_DATA_DIR of ['"data"', "'data'"]) {
+    const { problems } = await read("--name a", { QUORATE_DATA_DIR });
+    assert.match(problems.join(), /^QUORATE_DATA_DIR: .*starts with a quotation mark/);
+  }
+  mkdirSync("'data'");
+  for (const dataDir of ["'data'", "ada's data"])
+    assertAccepted(await read("--name a", { QUORATE_DATA_DIR: dataDir }), { dataDir });
+});
+
+test("an .env file in UTF-16 is refused, unless the data directory exists", async (t) => {
+  const problem = /is in UTF-16, so Node has ignored its settings: save it as UTF-8/;
+  assert.match((await read("--name a", { "\ufffd\ufffdQ": "" })).problems.join(), problem);
+  const text = "\ufeff# The store\r\nQUORATE_DATA_DIR=data\r\n";
+  writeFileSync("wide.env", text, "utf16le");
+  writeFileSync("plain.env", text);
+  const flags = t.mock.property(process, "execArgv", ["--env-file=plain.env", "--env-file-if-exists=absent.env"]);
+  assertAccepted(await read("--name a"), {});
+  flags.mock.mockImplementation(["--no-warnings", "--env-file", "wide.env"]);
+  assert.match((await read("--name a")).problems.join(), problem);
+  mkdirSync("a.quorate");
+  assertAccepted(await read("--name a"), {}, problem);
+});

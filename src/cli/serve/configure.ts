@@ -16,6 +16,7 @@ import { withImageDefaults } from "./image-defaults.ts";
 import { attempt, type Notify, type Report } from "./report.ts";
 import { SettingReader } from "./setting-reader.ts";
 import { collectSettings, configFilePath, type SettingSources, type Settings } from "./sources.ts";
+import { utf16EnvFileProblem } from "./utf16-env-file.ts";
 
 export interface Configuration {
   /** Usable only if there are no problems. */
@@ -61,6 +62,9 @@ export async function configure(line: CommandLine, env: SettingSources["env"]): 
   }
   const pathProblem = dataDirPathProblem(config.dataDir);
   if (pathProblem !== null) report.problem(`${read.setting("data-dir").source}: ${pathProblem}`);
+  const encodingProblem = utf16EnvFileProblem(env);
+  if (encodingProblem !== null && existsSync(config.dataDir)) report.notify("warn", encodingProblem);
+  else if (encodingProblem !== null) report.problem(encodingProblem);
   if (!hasData) {
     const etcdDefault = `${config.name}.etcd`;
     const problem = etcdDataProblem(config.dataDir);

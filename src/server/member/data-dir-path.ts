@@ -5,6 +5,7 @@ import { wrongDirectory } from "../persistence/errors.ts";
 const MISTAKES: readonly (readonly [RegExp, string])[] = [
   [/-----BEGIN/, "has the text of a key or certificate: give the path of a directory"],
   [/[\r\n]/, "has a line break: remove it"],
+  [/^["']/, "starts with a quotation mark: remove the quotes from its setting"],
   [/\$\{/, "has a variable that was not expanded: write its value instead"],
   [/^~(?:[/\\]|$)/, "starts with ~, which only a shell expands: write the home directory in full"],
 ];
