@@ -2,6 +2,7 @@
  * Prepares `pg` for the connections that the PostgreSQL store and the participant open. Each parameter is honoured, named in a
  * warning, or refused if it concerns security or the target. No message contains a secret.
  */
+import { existsSync } from "node:fs";
 import type { ConnectionOptions } from "node:tls";
 import { callbackify } from "node:util";
 import { hasKeyText } from "../../../shared/arguments/secret-text.ts";
@@ -9,12 +10,12 @@ import type { TlsOptions } from "../../connection/grpc/options.ts";
 import { messageOf } from "../../context/error-message.ts";
 import { bindChannel, bindingModeOf, checkCanBind } from "./channel-binding.ts";
 import { securePool } from "./driver-pool.ts";
-import { applyFiles, environmentSettings } from "./environment.ts";
+import { applyFiles, environmentSettings, nameVariables } from "./environment.ts";
 import { type Address, isPort, nameOf, PrimaryFinder, takeHosts } from "./hosts.ts";
 import { type Config, checkParameters, copyOf, type Purpose } from "./parameters.ts";
 import { hidePasswordErrors } from "./password.ts";
 import type { DriverClass, DriverClient } from "./pg-client.ts";
-import { checkRequirements, requirementsOf } from "./requirements.ts";
+import { checkRequirements, requirementsOf, type Setting } from "./requirements.ts";
 import { applyTls } from "./tls.ts";
 import { PostgresUrl, warnOf } from "./url.ts";
 
@@ -52,10 +53,10 @@ export function configure(Base: DriverClass, options: object, purpose: Purpose, 
   const requirements = [...given, ...(isOnlyUrl ? applyFiles(url, variables) : variables)];
   const binding = bindingModeOf(url, requirements);
   checkParameters(url, config, purpose);
-  const override = applyTls(url, config, tls);
+  const override = applyTls(url, config, tls, variables);
   const listed = takeHosts(url, config);
   if (connectionString) config["connectionString"] = String(url);
-  const sample = sampleOf(Base, config, url);
+  const sample = sampleOf(Base, config, url, variables);
   const addresses = listed.map(({ host, port }) => ({ host, port: port || sample.port }));
   const sslOf = ({ ssl }: DriverClient, host: string): ConnectionOptions | false => {
     if (!ssl) return false;
@@ -82,15 +83,19 @@ export function configure(Base: DriverClass, options: object, purpose: Purpose, 
 
   class Client extends Base {
     override connect(callback?: (error?: unknown) => void): Promise<unknown> | undefined {
-      if (addresses.length === 0) {
+      if (addresses.length === 0 && callback !== undefined) {
         prepare(this, this);
-        return super.connect(callback);
+        return super.connect((error) => callback(nameVariables(error, variables)));
       }
-      const connecting = finder.find(this.connection.stream).then((primary) => {
+      const open = async (): Promise<unknown> => {
+        const address = addresses.length === 0 ? this : await finder.find(this.connection.stream);
         // Connecting would reopen the socket.
         if (this.connection.stream.destroyed) throw new Error("the connection was closed while it opened");
-        prepare(this, primary);
-        return super.connect();
+        prepare(this, address);
+        return await super.connect();
+      };
+      const connecting = open().catch((error: unknown) => {
+        throw nameVariables(error, variables);
       });
       if (callback === undefined) return connecting;
       callbackify(() => connecting)(callback);
@@ -118,7 +123,12 @@ export function poolOptions(Default: DriverClass, options: object): object {
 }
 
 /** Lets `pg` parse the settings. Its errors may contain a secret, so they are replaced. */
-function sampleOf(Base: DriverClass, config: Config, url: PostgresUrl): DriverClient {
+function sampleOf(
+  Base: DriverClass,
+  config: Config,
+  url: PostgresUrl,
+  variables: readonly Setting[] = [],
+): DriverClient {
   try {
     // A client calls the `stream` factory when it is created, and that of a cloud connector opens a socket.
     return new Base(copyOf(config, { stream: undefined }));
@@ -127,6 +137,13 @@ function sampleOf(Base: DriverClass, config: Config, url: PostgresUrl): DriverCl
     if (syscall !== undefined) {
       // The content of a key may have been given in place of its path.
       const isShown = path !== undefined && path.length < 160 && !path.includes("-----") && !hasKeyText(path);
+      // The error for a directory has no path.
+      const variable = variables.find(({ value }) => (code === "EISDIR" ? existsSync(`${value}/.`) : value === path));
+      if (variable !== undefined)
+        throw url.invalid(
+          `has ${variable.name}, whose file${isShown ? ` ${path}` : ""} cannot be read (${code})`,
+          "environment",
+        );
       const file = isShown ? `the file ${path}` : "a file in sslrootcert, sslcert or sslkey";
       throw url.invalid(`names ${file}, which cannot be read (${code})`);
     }

@@ -1,8 +1,11 @@
 import assert from "node:assert/strict";
+import { once } from "node:events";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
+import { createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
+import { promisify } from "node:util";
 import pg from "pg";
 import { issueCertificate } from "../../../shared/node/certificates.ts";
 import { configure } from "./configure.ts";
@@ -74,4 +77,39 @@ test("PGSSLROOTCERT is applied to a URL, and overridden by the CA of the option 
   assert.equal(sslUnder({ PGSSLMODE: "verify-full", PGSSLROOTCERT }).ca, ca);
   assert.equal(sslUnder({ PGSSLROOTCERT: "/missing" }, "", {}, { ca }), true);
   assert.throws(() => sslUnder({ PGSSLROOTCERT }, "", {}, {}), /the environment has PGSSLROOTCERT/);
+});
+
+test("an error about a variable's file or value names the variable", () => {
+  for (const name of ["PGSSLROOTCERT", "PGSSLCERT", "PGSSLKEY"]) {
+    for (const path of ["/missing", folder])
+      assert.throws(
+        () => sslUnder({ [name]: path }),
+        new RegExp(`the environment has ${name}, whose file .*cannot be read`),
+      );
+  }
+  assert.throws(() => sslUnder({ PGSSLKEY: ca }), /has PGSSLKEY, whose file cannot be read/);
+  assert.throws(() => sslUnder({ PGSSLROOTCERT }, "sslcert=/missing"), /the URL names the file \/missing/);
+  assert.throws(
+    () => sslUnder({ PGSSLROOTCERT: "system", PGSSLMODE: "no-verify" }),
+    /PGSSLROOTCERT=system needs PGSSLMODE/,
+  );
+});
+
+test("a server without TLS fails with the names of the variables that ask for it", async (t) => {
+  const server = createServer((socket) => socket.on("error", () => {}).once("data", () => socket.end("N")));
+  t.after(() => server.close());
+  await once(server.listen(0, "127.0.0.1"), "listening");
+  const connectionString = `postgres://app@127.0.0.1:${server.address().port}/shop`;
+  for (const variables of [{ PGSSLROOTCERT }, { PGSSLMODE: "require" }]) {
+    for (const connect of [(client) => client.connect(), (client) => promisify(client.connect).call(client)]) {
+      const client = under(variables, () => {
+        const { Client, config } = configure(pg.Client, { connectionString }, "participant");
+        return new Client(config);
+      });
+      await assert.rejects(
+        connect(client),
+        new RegExp(`not support SSL.*environment sets ${Object.keys(variables)[0]}`),
+      );
+    }
+  }
 });

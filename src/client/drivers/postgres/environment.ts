@@ -2,6 +2,7 @@
  * libpq's environment variables for security, which count like its parameters. Of these, `pg` reads only `PGSSLMODE`, and
  * only in some cases. As in libpq, a parameter overrides its variable.
  */
+import { isError } from "../../../errors.ts";
 import { keyOf, OFF } from "../../../shared/arguments/tls-names.ts";
 import type { TlsOptions } from "../../connection/grpc/options.ts";
 import type { Setting } from "./requirements.ts";
@@ -46,4 +47,15 @@ export function applyFiles(url: PostgresUrl, settings: readonly Setting[]): read
   // With a file in the URL, `pg` ignores PGSSLMODE, and verifies the certificate.
   if (mode === "no-verify") url.set("sslmode", mode);
   return settings.filter((setting) => !files.includes(setting));
+}
+
+/** Matches the code and message of a failure to set up TLS. */
+const TLS_FAILURE = /^(\w*CERT|UNABLE_TO_|ERR_(SSL|OSSL|TLS)_)|\b(SSL|TLS|certificate|no encryption)\b/;
+
+/** Adds the variables to the message of a TLS failure, whose cause the URL and the options would not show. Returns `error`. */
+export function nameVariables(error: unknown, variables: readonly Setting[]): unknown {
+  if (variables.length === 0 || !isError(error)) return error;
+  if (TLS_FAILURE.test(`${String(Reflect.get(error, "code"))} ${error.message}`))
+    error.message += ` (the environment sets ${variables.map(({ name }) => name).join(" and ")})`;
+  return error;
 }

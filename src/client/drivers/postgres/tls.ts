@@ -5,6 +5,7 @@ import { Trust } from "../../../shared/node/trust.ts";
 import { grpcSettings, type TlsOptions } from "../../connection/grpc/options.ts";
 import { encryptionOf, expectServer } from "../../connection/grpc/tls.ts";
 import type { Config } from "./parameters.ts";
+import type { Setting } from "./requirements.ts";
 import { type PostgresUrl, warnOf } from "./url.ts";
 
 /** Returns the TLS settings for a host, given those that `pg` has derived. */
@@ -16,7 +17,12 @@ const STRICTER =
   "is treated as verify-full, which needs TLS and checks the certificate and the host name: use verify-full, no-verify or disable";
 
 /** Edits `url` and `config` so that `pg` understands them. Returns what must still be set on each client. */
-export function applyTls(url: PostgresUrl, config: Config, tls: TlsOptions | undefined): SslOverride | undefined {
+export function applyTls(
+  url: PostgresUrl,
+  config: Config,
+  tls: TlsOptions | undefined,
+  variables: readonly Setting[],
+): SslOverride | undefined {
   const negotiation = url.get("sslnegotiation");
   if (negotiation !== undefined) config["sslnegotiation"] = negotiation;
   // In a URL, it would make `pg` discard `config.ssl`.
@@ -25,7 +31,11 @@ export function applyTls(url: PostgresUrl, config: Config, tls: TlsOptions | und
   const isSystem = url.get("sslrootcert") === "system";
   if (isSystem) {
     if (/^(disable|no-verify)$/.test(url.get("sslmode") ?? "")) {
-      throw url.invalid("has sslrootcert=system, but its sslmode checks no certificate: use sslmode=verify-full");
+      const [ca, mode] = ["sslrootcert", "sslmode"].map((name) => variables.find(({ key }) => key === name)?.name);
+      if (ca === undefined && mode === undefined)
+        throw url.invalid("has sslrootcert=system, but its sslmode checks no certificate: use sslmode=verify-full");
+      const problem = `has ${ca ?? mode}, but ${ca ?? "sslrootcert"}=system needs ${mode ?? "sslmode"}=verify-full`;
+      throw url.invalid(problem, "environment");
     }
     url.remove("sslrootcert", "uselibpqcompat");
   }

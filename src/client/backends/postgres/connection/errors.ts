@@ -109,6 +109,7 @@ export function unlessDenied<T>(running: Promise<T>): Promise<T | undefined> {
 /** Each pattern matches an error's code and message. */
 const REMEDIES: readonly (readonly [RegExp, string])[] = [
   [/the password function threw/, "check the source of the password"],
+  [/does not support SSL.*the environment sets/, "turn ssl on in the server, or add sslmode=disable to the URL"],
   [/does not support SSL/, "turn ssl on in the server, or remove tls and sslmode"],
   [/^ERR_TLS_CERT_ALTNAME_INVALID/, "connect to a name in the certificate, or set tls.serverName to one"],
   [/^ERR_SSL\w*ALERT/, "check the client certificate, in tls.cert and tls.key or in sslcert and sslkey"],
