@@ -3,6 +3,8 @@
  * interface.
  */
 import assert from "node:assert/strict";
+import { hash } from "node:crypto";
+import { once } from "node:events";
 import { createServer, type IncomingMessage, type Server, type ServerResponse } from "node:http";
 import { type AddressInfo, createServer as createTcpServer } from "node:net";
 import { after, describe, test } from "node:test";
@@ -231,4 +233,19 @@ describe("controller-based handlers", { timeout: 600_000 }, () => {
       { withinMs: 60_000 },
     );
   });
+});
+
+test("a WebSocket reaches an instance", async (t) => {
+  const server = createServer().on("upgrade", ({ headers }, socket) => {
+    t.after(() => socket.destroy());
+    const accept = hash("sha1", `${headers["sec-websocket-key"]}258EAFA5-E914-47DA-95CA-C5AB0DC85B11`, "base64");
+    const head = `HTTP/1.1 101 Switching Protocols\r\nUpgrade: websocket\r\nConnection: Upgrade\r\nSec-WebSocket-Accept: ${accept}`;
+    socket.write(`${head}\r\n\r\n\x81\x05hello`, "latin1");
+  });
+  t.after(() => server.close());
+  const services = realServices();
+  await services.register({ service: "feed", address: "127.0.0.1", port: await listen(server) });
+  await using dispatcher = serviceDispatcher(services);
+  const [{ data }] = await once(new WebSocket("ws://feed/", { dispatcher }), "message");
+  assert.equal(data, "hello");
 });

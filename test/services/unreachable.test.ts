@@ -6,7 +6,7 @@ import { type AddressInfo, createConnection } from "node:net";
 import { describe, type TestContext, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Worker } from "node:worker_threads";
-import { type Dispatcher, findGlobalDispatcher } from "../../src/client/discovery/adapters/fetch-dispatcher.ts";
+import { type Dispatcher, findGlobalDispatcher } from "../../src/client/connection/fetch-protocol.ts";
 import { serviceInterceptor } from "../../src/client/discovery/adapters/service-dispatcher.ts";
 import { serviceFetch } from "../../src/client/discovery/adapters/service-fetch.ts";
 import { ADAPTERS, startService } from "./adapters.ts";

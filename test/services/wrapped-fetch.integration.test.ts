@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { readFileSync } from "node:fs";
 import { createServer } from "node:https";
 import { test } from "node:test";
-import { findGlobalDispatcher } from "../../src/client/discovery/adapters/fetch-dispatcher.ts";
+import { findGlobalDispatcher } from "../../src/client/connection/fetch-protocol.ts";
 import { serviceFetch } from "../../src/client/discovery/adapters/service-fetch.ts";
 import { CertificateAuthority } from "../cli/certificates.ts";
 import { realServices } from "./real-time.ts";

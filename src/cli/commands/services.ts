@@ -1,6 +1,11 @@
 /** Implements the `quorate services` subcommands, except `register`, which is in `services-register.ts`. */
 import type { Command } from "commander";
-import { type Instance, type InstanceFilter, matchesFilter } from "../../client/discovery/registry/instance.ts";
+import {
+  endpointOf,
+  type Instance,
+  type InstanceFilter,
+  matchesFilter,
+} from "../../client/discovery/registry/instance.ts";
 import type { Services } from "../../client/discovery/registry/services.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
@@ -161,8 +166,7 @@ export function instancesOutput(instances: readonly Instance[]): Output {
 }
 
 function rowOf({ service, id, address, port, state, weight, zone = "", tags, reason, lease }: Instance): string[] {
-  const host = address.includes(":") ? `[${address}]` : address;
-  const texts = [service, id, `${host}:${port}`, state, String(weight), zone, tags.join(","), reason];
+  const texts = [service, id, endpointOf({ address, port }), state, String(weight), zone, tags.join(","), reason];
   return [...texts.map(escapeText), hexId(lease)];
 }
 

@@ -2,7 +2,7 @@
 import { isUtf8 } from "node:buffer";
 import { isIP } from "node:net";
 import type { Instance, InstanceFilter } from "../../client/discovery/registry/instance.ts";
-import { isUsableAddress, matchesFilter } from "../../client/discovery/registry/instance.ts";
+import { endpointOf, hostOf, isUsableAddress, matchesFilter } from "../../client/discovery/registry/instance.ts";
 import { stateFilter } from "../../client/discovery/registry/option-rules.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import { describe } from "../../shared/arguments/describe.ts";
@@ -72,7 +72,7 @@ export function createTemplateFunctions(
       return requireLoaded(sources.instances(requireString("services", name))).flatMap((instance) => {
         if (!matchesFilter(instance, filter)) return [];
         const reason = skipReason(instance, filter, sources);
-        if (reason === null) return [{ ...instance, endpoint: endpointOf(instance) }];
+        if (reason === null) return [{ ...instance, address: hostOf(instance), endpoint: endpointOf(instance) }];
         onSkipped(`instance ${describe(instance.id)} of service ${describe(name)} is skipped: ${reason}`);
         return [];
       });
@@ -106,11 +106,12 @@ export function createTemplateFunctions(
   };
 }
 
-function skipReason({ id, address }: Instance, { resolvable }: TemplateFilter, sources: Sources): string | null {
+function skipReason(instance: Instance, { resolvable }: TemplateFilter, sources: Sources): string | null {
+  const [id, address] = [instance.id, hostOf(instance)];
   // This also protects templates that print an ID in a comment without `identifier`.
   if (/\p{Cc}/u.test(id)) return "its ID contains a control character; register it with another ID";
   if (!isUsableAddress(address))
-    return `its address ${describe(address)} is not an IP address or host name; register it without port, brackets or zone index`;
+    return `its address ${describe(address)} is not an IP address or host name; register it without port or zone index`;
   // While a lookup is pending the rendered text is discarded, so all lookups can start at once.
   if (resolvable === true && isIP(address) === 0 && sources.resolves(address) === false)
     return `its host name ${describe(address)} does not resolve`;
@@ -130,8 +131,4 @@ function requireLoaded<T>(state: T | null): T {
 function requireString(functionName: string, name: unknown): string {
   if (typeof name === "string") return name;
   throw usageError(`${functionName}(${String(name)}): the argument must be a string, as in ${functionName}("…")`);
-}
-
-function endpointOf({ address, port }: Instance): string {
-  return `${address.includes(":") ? `[${address}]` : address}:${port}`;
 }

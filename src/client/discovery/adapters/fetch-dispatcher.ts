@@ -1,24 +1,12 @@
-/** Finds Node's global dispatcher, and wraps a dispatcher so that a `fetch` takes part in a connection race. */
+/** Wraps a dispatcher so that a `fetch` takes part in a connection race. */
 import { isError } from "../../../errors.ts";
+import { type Dispatcher, http1Dispatcher } from "../../connection/fetch-protocol.ts";
 import { type Connection, overtaken } from "../registry/connection-race.ts";
-
-export interface Dispatcher {
-  readonly isMockActive?: boolean;
-  dispatch(request: object, handler: object): boolean;
-}
 
 /** undici calls one of these, depending on its version, just before it writes the request. */
 interface StartCallbacks {
   onConnect?(abort: (reason: Error) => void, ...rest: unknown[]): void;
   onRequestStart?(controller: { abort(reason: Error): void }, ...rest: unknown[]): void;
-}
-
-/** @param version of the handler API: 1 has `onConnect`, and 2 has `onRequestStart` */
-export function findGlobalDispatcher(version: 1 | 2 = 1): Dispatcher | undefined {
-  // Node loads undici lazily, on the first access to one of its globals.
-  // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the getter loads undici
-  void globalThis.Response;
-  return Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) as Dispatcher | undefined;
 }
 
 /**
@@ -34,12 +22,16 @@ export function hintAtDispatcher(error: unknown): void {
   Reflect.set(error, "hint", hint);
 }
 
-/** Returns `init` with a dispatcher that asks `connection` before it sends. Without undici, `init` is unchanged. */
+/**
+ * Returns `init` with a dispatcher that asks `connection` before it sends. Without undici, `init` is unchanged.
+ *
+ * Unless the request has its own dispatcher, it uses HTTP/1.1. On HTTP/2, `fetch` fails a request with a body that a
+ * graceful GOAWAY has refused, and keeps a dead connection after an aborted attempt.
+ */
 export function withConnection(init: RequestInit, connection: Connection | undefined): RequestInit {
-  const own = (init as { readonly dispatcher?: Dispatcher }).dispatcher;
-  const [legacy, current] = [own ?? findGlobalDispatcher(1), own ?? findGlobalDispatcher(2)];
-  // A mock has no connections, and `fetch` passes it the body in another form.
-  if (connection === undefined || legacy === undefined || legacy.isMockActive || current?.isMockActive) return init;
+  if (connection === undefined) return init;
+  const inner = (init as { readonly dispatcher?: Dispatcher }).dispatcher ?? http1Dispatcher();
+  if (inner === undefined || inner.isMockActive) return init;
   const dispatch = (request: object, handler: StartCallbacks): boolean => {
     const gated = { ...handler };
     if (handler.onConnect !== undefined)
@@ -49,7 +41,7 @@ export function withConnection(init: RequestInit, connection: Connection | undef
       gated.onRequestStart = (controller, ...rest) =>
         connection.claim() ? handler.onRequestStart?.call(gated, controller, ...rest) : controller.abort(overtaken());
     connection.waiting();
-    return (handler.onConnect === undefined ? (current ?? legacy) : legacy).dispatch(request, gated);
+    return inner.dispatch(request, gated);
   };
   return { ...init, dispatcher: { dispatch } } as unknown as RequestInit;
 }

@@ -12,7 +12,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { BALANCER, type BalancerOptions } from "../../placement/balance/balancer.ts";
 import type { ServiceDiscovery } from "../registry/discovery.ts";
-import type { InstanceFilter } from "../registry/instance.ts";
+import { hostOf, type InstanceFilter } from "../registry/instance.ts";
 import { servicePrefix } from "../registry/keys.ts";
 import { callerFilter, headerName, registry } from "../registry/option-rules.ts";
 import { type Endpoint, registerBalancer, type StatusOr } from "./grpc-balancer.ts";
@@ -149,7 +149,7 @@ export function registerQuorateResolver(
       for await (const { instances } of services.watch(service, filter, { signal })) {
         if (signal.aborted) return;
         const endpoints = instances.map((instance) => ({
-          addresses: [{ host: instance.address, port: instance.port }],
+          addresses: [{ host: hostOf(instance), port: instance.port }],
           instance,
         }));
         this.#listener({ ok: true, value: endpoints }, {}, this.#config, "");

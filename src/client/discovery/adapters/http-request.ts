@@ -1,5 +1,5 @@
 /** What the HTTP adapters need to know about a request: where it goes, its hash key, and whether it is idempotent. */
-import type { Instance } from "../registry/instance.ts";
+import { endpointOf, type Instance } from "../registry/instance.ts";
 
 /** The idempotent HTTP methods (RFC 9110, section 9.2.2). */
 const IDEMPOTENT = new Set(["GET", "HEAD", "OPTIONS", "TRACE", "PUT", "DELETE"]);
@@ -28,9 +28,14 @@ export function headerOf(headers: unknown, name: string | undefined): string | u
   return index < 0 ? undefined : flat[index + 1]?.toString();
 }
 
-export function urlAt({ address, port }: Instance, url: URL): URL {
-  const target = new URL(url);
-  target.hostname = address.includes(":") ? `[${address}]` : address;
-  target.port = String(port);
-  return target;
+/** @throws Error like that of a failed connection, so that the call goes to another instance, if no URL has that address */
+export function urlAt(instance: Instance, url: URL): URL {
+  const { service, id, address, port } = instance;
+  // The setters of `URL` ignore or shorten an invalid host, which would send the call to another one.
+  const origin = URL.parse(`${url.protocol}//${endpointOf(instance)}/`);
+  if (origin === null || /[@?#\\/]/.test(address)) {
+    const message = `instance ${JSON.stringify(id)} of service ${JSON.stringify(service)} has the address ${JSON.stringify(address)}, which a URL cannot hold: register an IP address or a host name, without a port or zone index`;
+    throw Object.assign(new Error(message), { code: "EADDRNOTAVAIL", syscall: "connect" });
+  }
+  return Object.assign(new URL(url), { hostname: origin.hostname, port: String(port) });
 }

@@ -7,6 +7,7 @@
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { type Dispatcher, findGlobalDispatcher } from "../../connection/fetch-protocol.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { DEFAULT_ATTEMPTS, mayRetry } from "../registry/call-policy.ts";
 import { CALLER, type CallerOptions } from "../registry/caller.ts";
@@ -16,7 +17,6 @@ import { headerName, registry } from "../registry/option-rules.ts";
 import { claimRetry } from "../registry/retry-budget.ts";
 import { Callers } from "./callers.ts";
 import { DispatchRelay } from "./dispatch-relay.ts";
-import { type Dispatcher, findGlobalDispatcher } from "./fetch-dispatcher.ts";
 import { headerOf, isIdempotent, urlAt } from "./http-request.ts";
 
 /** Options for `serviceDispatcher` and `serviceInterceptor`: which hosts are services, and how to balance requests. */
@@ -174,8 +174,9 @@ export function serviceDispatcher(services: ServiceDiscovery, options: ServiceDi
   );
   const close = (): Promise<void> => interceptor.close();
   // The returned dispatcher inherits from Node's global dispatcher. `close` and `destroy` are overridden so that they
-  // leave the global dispatcher open.
-  const derived = Object.create(globalDispatcher) as FetchDispatcher;
+  // leave the global dispatcher open. Its getters read private fields, so they must run on that dispatcher itself.
+  const inherited = new Proxy(globalDispatcher, { get: (target, name): unknown => Reflect.get(target, name) });
+  const derived = Object.create(inherited) as FetchDispatcher;
   return Object.assign(derived, { dispatch, close, destroy: close, [Symbol.asyncDispose]: close });
 }
 

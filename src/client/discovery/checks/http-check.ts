@@ -1,6 +1,7 @@
 import { isError } from "../../../errors.ts";
 import { checkOptions, rule, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { fetchWithFallback } from "../../connection/fetch-protocol.ts";
 import { type HealthCheck, TIMING } from "../registry/health.ts";
 import type { CheckTiming } from "./check-timing.ts";
 
@@ -33,10 +34,11 @@ const HTTP_CHECK: Spec<HttpCheckOptions> = {
 export function httpCheck(url: string | URL, options: HttpCheckOptions = {}): HealthCheck {
   httpUrl(url, "httpCheck", "url");
   const { method = "GET", headers = {}, ...timing } = checkOptions("httpCheck", options, HTTP_CHECK);
+  const send = fetchWithFallback({ isExpected: ({ ok }) => ok, repeats: true });
   return {
     name: `${method} ${String(url)}`,
     async probe({ signal }) {
-      const response = await fetch(url, { method, headers, signal, redirect: "manual" }).catch((error: Error) => {
+      const response = await send(url, { method, headers, signal, redirect: "manual" }).catch((error: Error) => {
         // fetch rejects with a generic "fetch failed" and puts the actual error in `cause`.
         throw isError(error.cause) ? error.cause : error;
       });

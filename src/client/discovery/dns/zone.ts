@@ -15,7 +15,7 @@
  */
 import { isIPv4, isIPv6 } from "node:net";
 import type { Question, Resource } from "dns-packet";
-import { type Instance, isUsableAddress } from "../registry/instance.ts";
+import { hostOf, type Instance, isUsableAddress } from "../registry/instance.ts";
 
 export interface ZoneOptions {
   /** The domain to serve, in lower case and without a trailing dot. */
@@ -134,7 +134,9 @@ function recordsOf(
   if (found.type === "address") answers.push(...addressRecord(name, found.address, question, options));
   if (found.type !== "service") return { answers, additionals };
   const up = shuffled(
-    found.instances.filter(({ state, address }) => state === "up" && isUsableAddress(address)),
+    found.instances
+      .map((instance) => ({ ...instance, address: hostOf(instance) }))
+      .filter(({ state, address }) => state === "up" && isUsableAddress(address)),
     randomInt,
   );
   if (!found.isSrvOnly) {

@@ -89,9 +89,20 @@ export function checkDescription(id: string, { service, address, port, ...rest }
   }
 }
 
+/** Returns the address without the brackets that an IPv6 address has in `url.hostname`. */
+export function hostOf({ address }: Pick<Instance, "address">): string {
+  return /^\[(.*:.*)\]$/.exec(address)?.[1] ?? address;
+}
+
+/** Returns `host:port`, with an IPv6 address in brackets. */
+export function endpointOf(instance: Pick<Instance, "address" | "port">): string {
+  const host = hostOf(instance);
+  return `${host.includes(":") ? `[${host}]` : host}:${instance.port}`;
+}
+
 /**
- * Returns true if the address is an IP address without a zone index, or a well-formed host name. The registry also
- * accepts malformed addresses, such as `10.0.0.1:80`, which DNS responses and templates skip.
+ * Returns true if the address is an IP address without a zone index, or a well-formed host name. The registry can also
+ * hold malformed addresses, such as `10.0.0.1:80`, which DNS responses and templates skip.
  */
 export function isUsableAddress(address: string): boolean {
   if (address.includes(":")) return /^[\da-f:.]+$/i.test(address) && URL.canParse(`http://[${address}]`);

@@ -1,3 +1,5 @@
+import { hostOf } from "./instance.ts";
+
 /** System error codes that mean no connection was established, so the request was never sent. */
 const NOT_CONNECTED = new Set(["ECONNREFUSED", "EHOSTUNREACH", "ENETUNREACH", "EHOSTDOWN", "ENOTFOUND", "EAI_AGAIN"]);
 /** The code of a connect timeout in undici, which implements `fetch`. */
@@ -42,7 +44,8 @@ export function wasNotDelivered(error: unknown, target?: Endpoint): boolean {
   return false;
 }
 
-function names(error: SystemError, { address, port }: Endpoint): boolean {
+function names(error: SystemError, target: Endpoint): boolean {
+  const [address, port] = [hostOf(target), target.port];
   if (error.port === undefined)
     return error.hostname === address || String(error.message).includes(` ${address}:${port},`);
   // The error has the resolved address, which cannot be compared with a host name.

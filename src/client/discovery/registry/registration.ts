@@ -39,9 +39,16 @@ const CHECK_MS = 1_000;
 
 /** The spellings of 0.0.0.0 and ::, including the IPv4-mapped one. */
 const WILDCARD = /^\[?(?:[0:.]+|[0:]+:ffff:(?:0\.0\.0\.0|0+:0+))(?:%.+?)?\]?$|^\*$/i;
+/** An IPv6 address without brackets has at least two colons, so it does not match. */
+const WITH_PORT = /^(?:[^:]*|\[.*\]):[^:\]]*$/;
 
 /** Not part of `checkDescription`, because instances that earlier releases have registered must still be listed. */
-function refuseWildcard({ service, address }: InstanceDescription): void {
+function checkNewAddress({ service, address }: InstanceDescription): void {
+  if (WITH_PORT.test(address) && !address.includes("/")) {
+    throw invalidArgument(
+      `service ${JSON.stringify(service)} has the address ${JSON.stringify(address)}, which includes a port: give only the host as address, and the number as port`,
+    );
+  }
   if (!WILDCARD.test(address)) return;
   throw invalidArgument(
     `service ${JSON.stringify(service)} has the wildcard address ${JSON.stringify(address)}, which other machines cannot call: register this machine's IP address or host name, or 127.0.0.1 if all callers run on it`,
@@ -69,7 +76,7 @@ export class Registration implements AsyncDisposable {
     { checks = [], ...description }: RegisterOptions,
     call?: CallOptions,
   ): Promise<Registration> {
-    refuseWildcard(description);
+    checkNewAddress(description);
     const local = new LocalInstance(environment, description, checks);
     try {
       const publisher = publisherOf(local);
@@ -120,7 +127,7 @@ export class Registration implements AsyncDisposable {
     const merged = pick({ ...this.#local.description, ...change }, DESCRIPTION);
     const description = checkOptions("registration.update", merged, DESCRIPTION);
     checkDescription(this.id, description);
-    refuseWildcard(description);
+    checkNewAddress(description);
     this.#publisher.validate?.(description);
     this.#local.description = description;
     return this.#publishChange(options);

@@ -1,0 +1,69 @@
+/**
+ * Moves requests of the global `fetch` to HTTP/1.1. Node's `fetch` chooses HTTP/2 if a server offers it. Aborting a
+ * request then resets only its stream, so later requests use the same connection even if it is dead.
+ */
+
+export interface Dispatcher {
+  readonly isMockActive?: boolean;
+  dispatch(request: object, handler: object): boolean;
+}
+
+/** @param version of the handler API: 1 has `onConnect`, and 2 has `onRequestStart` */
+export function findGlobalDispatcher(version: 1 | 2 = 1): Dispatcher | undefined {
+  // Node loads undici lazily, on the first access to one of its globals.
+  // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the getter loads undici
+  void globalThis.Response;
+  return Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) as Dispatcher | undefined;
+}
+
+/** Returns the global dispatcher, restricted to HTTP/1.1. Returns undefined without undici, and under its mock. */
+export function http1Dispatcher(): Dispatcher | undefined {
+  const [legacy, current] = [findGlobalDispatcher(1), findGlobalDispatcher(2)];
+  // A mock has no connections, and `fetch` passes it the body in another form.
+  if (legacy === undefined || legacy.isMockActive || current?.isMockActive) return undefined;
+  return {
+    dispatch: (request, handler) =>
+      ("onConnect" in handler ? legacy : (current ?? legacy)).dispatch({ ...request, allowH2: false }, handler),
+  };
+}
+
+interface FallbackOptions {
+  /** Whether a response shows that HTTP/1.1 reaches the server. */
+  readonly isExpected: (response: Response) => boolean;
+  /** Whether a request that has failed over HTTP/1.1 is sent again at once, with plain `fetch`. */
+  readonly repeats: boolean;
+}
+
+/**
+ * Returns a `fetch` for one server, which uses HTTP/1.1 after an aborted HTTPS request, and until that fails too.
+ * Otherwise it passes no dispatcher, because that would replace the default of a wrapper of the global `fetch`.
+ */
+export function fetchWithFallback({
+  isExpected,
+  repeats,
+}: FallbackOptions): (url: string | URL, init: RequestInit) => Promise<Response> {
+  let usesHttp1 = false;
+  const sendPlain = async (url: string | URL, init: RequestInit): Promise<Response> => {
+    try {
+      return await fetch(url, init);
+    } catch (error) {
+      if (init.signal?.aborted === true && /^https:/i.test(String(url))) usesHttp1 = true;
+      throw error;
+    }
+  };
+  return async (url, init) => {
+    const dispatcher = usesHttp1 ? http1Dispatcher() : undefined;
+    if (dispatcher === undefined) return await sendPlain(url, init);
+    try {
+      const response = await fetch(url, { ...init, dispatcher } as unknown as RequestInit);
+      if (isExpected(response)) return response;
+      usesHttp1 = false;
+      if (!repeats) return response;
+      await response.body?.cancel();
+    } catch (error) {
+      usesHttp1 = false;
+      if (!repeats || init.signal?.aborted === true) throw error;
+    }
+    return await sendPlain(url, init);
+  };
+}
