@@ -68,7 +68,7 @@ test("the oldest allowed @platformatic/kafka passes the integration tests", {
     process.on("exit", () => { if (!isUsed) process.exitCode = 1; });
     registerHooks({
       resolve(name, context, next) {
-        if (name !== "@platformatic/kafka" || !context.parentURL.includes("/src/")) return next(name, context);
+        if (!name.startsWith("@platformatic/kafka") || !context.parentURL.includes("/src/")) return next(name, context);
         isUsed = true;
         return next(name, { ...context, parentURL: ${JSON.stringify(parentURL)} });
       },

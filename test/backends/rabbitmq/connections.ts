@@ -13,7 +13,7 @@ import { missing } from "../../support/programs.ts";
 import { assertCopiesUnchanged } from "./foreign.ts";
 import { hasLength, nativeChannel, next, open, PASSWORD, type Setup, until, VHOST, watchWarnings } from "./setup.ts";
 
-const OLDEST_AMQPLIB = fromNpm("amqplib 0.10.0", ["amqplib@0.10.0"]);
+const OLDEST_AMQPLIB = fromNpm("amqplib 1.0.2", ["amqplib@1.0.2"]);
 
 export function connectionTests(setup: () => Setup): void {
   test("verifies the server's certificate and presents a client certificate (mTLS)", async (t) => {
@@ -167,6 +167,12 @@ export function connectionTests(setup: () => Setup): void {
     const connect = t.mock.method(amqp, "connect", oldest.connect);
     await assertCopiesUnchanged(native, await open(t, setup().server.url), "oldest");
     assert.equal(connect.mock.callCount(), 2);
+    const { authority, tlsPort } = setup();
+    const { cert, key } = await authority.sign("oldest");
+    const tls = { ca: readFileSync(authority.cacert), cert: readFileSync(cert), key: readFileSync(key) };
+    await eventually("TLS to an IP address", () => open(t, `amqps://127.0.0.1:${tlsPort}`, { tls }), {
+      withinMs: 15_000,
+    });
   });
 
   test("refuses an amqplib that predates native promises", async (t) => {

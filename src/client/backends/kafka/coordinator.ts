@@ -2,7 +2,7 @@
  * Sends requests to a consumer group's coordinator, in Kafka's classic group protocol. Failed requests are not retried,
  * except that `join` starts over after a rebalance or when it needs a member ID.
  */
-import type { API, joinGroupV5, syncGroupV3 } from "@platformatic/kafka";
+import type { API, joinGroupV5, syncGroupV3 } from "@platformatic/kafka/apis";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { hasCode } from "../../context/operation-context.ts";
 import { unavailable } from "../../drivers/errors.ts";

@@ -6,10 +6,11 @@
  * partition. This backend therefore uses neither.
  */
 import type * as Kafka from "@platformatic/kafka";
+import type * as Codecs from "@platformatic/kafka/apis";
 import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import { failedPrecondition } from "./errors.ts";
 
-export type Peer = typeof Kafka;
+export type Peer = Omit<typeof Kafka, keyof typeof Codecs> & typeof Codecs;
 
 const PACKAGE = "@platformatic/kafka";
 const REQUIRED: readonly (keyof Peer)[] = [
@@ -35,7 +36,10 @@ const REQUIRED: readonly (keyof Peer)[] = [
 ];
 
 export async function loadKafka(): Promise<Peer> {
-  const peer = await loadPeer<Peer>(PACKAGE);
+  const main = await loadPeer<typeof Kafka>(PACKAGE);
+  // Versions without this entry point have the codecs in the main one. In the others, using them there is deprecated.
+  const codecs = await loadPeer<typeof Codecs>(`${PACKAGE}/apis`).catch(() => undefined);
+  const peer = { ...main, ...codecs };
   checkPeer(peer);
   return peer;
 }
@@ -47,7 +51,5 @@ export async function loadKafka(): Promise<Peer> {
 export function checkPeer(peer: object): void {
   const absent = REQUIRED.find((name) => !(name in peer));
   if (absent === undefined) return;
-  throw failedPrecondition(
-    `the installed ${PACKAGE} is too old (it lacks ${absent}): run npm install ${PACKAGE}@^2.15`,
-  );
+  throw failedPrecondition(`the installed ${PACKAGE} is too old (it lacks ${absent}): run npm install ${PACKAGE}@2`);
 }

@@ -1,5 +1,6 @@
 /** Sends Produce and Fetch requests that carry record batches as raw bytes. */
-import type { API, fetchV11, produceV7, Reader, Writer } from "@platformatic/kafka";
+import type { API, Reader, Writer } from "@platformatic/kafka";
+import type { fetchV11, produceV7 } from "@platformatic/kafka/apis";
 import { BROKER_TIMEOUT_MS, type Cluster } from "./cluster.ts";
 import type { Broker, Connections } from "./connections.ts";
 import { failedPrecondition } from "./errors.ts";

@@ -1,6 +1,7 @@
 /** Validates the SASL options, and logs connections in. */
 import { callbackify } from "node:util";
-import type { Connection, SASLCustomAuthenticator, SASLOptions, saslAuthenticateV2 } from "@platformatic/kafka";
+import type { Connection, SASLCustomAuthenticator, SASLOptions } from "@platformatic/kafka";
+import type { saslAuthenticateV2 } from "@platformatic/kafka/apis";
 import { invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
