@@ -98,7 +98,7 @@ test("npm pack rewrites the manual of a git URL", (t) => {
   const { outside, checkout, run, git } = project(t);
   const url = join(outside, "repository");
   git("clone", "--bare", checkout, url);
-  run(outside, "npm", "pack", `git+${pathToFileURL(url).href}`);
+  run(outside, "npm", "pack", "--allow-git=all", `git+${pathToFileURL(url).href}`);
   assertRewritten(outside);
 });
 

@@ -1,4 +1,4 @@
-/** Installs the last commit as the tutorial describes: from a git URL. */
+/** Installs the last commit from a git URL, which npm 12 allows only with `--allow-git`. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -13,7 +13,7 @@ test("installing from a git URL provides the library and the CLI", (t) => {
   t.after(() => rmSync(directory, { recursive: true, force: true }));
   const app = new Application(directory);
   const commit = app.run("git", ["rev-parse", "HEAD"], { cwd: root });
-  app.install([`git+${pathToFileURL(root).href}#${commit}`]);
+  app.install(["--allow-git=all", `git+${pathToFileURL(root).href}#${commit}`]);
   assert.equal(app.run(process.execPath, ["main.mjs"]), "done");
   assert.equal(app.run(process.execPath, ["node_modules/.bin/quorate", "--version"]), manifest.version);
 });

@@ -4,7 +4,6 @@ import { copyFileSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { pathToFileURL } from "node:url";
 import { Application } from "../../../scripts/package/application.mjs";
 import { manifest, root } from "../../../scripts/package/project.mjs";
 import { read } from "../../manual/page.ts";
@@ -32,10 +31,10 @@ function newApplication(t) {
 test("the README's installation provides the library and the CLI", {
   skip: missing(MANAGERS) || missing(RUNTIMES),
 }, async (t) => {
-  const [, tarball] = /^npm pack git\+file:\S+\nnpm add (\S+)/m.exec(read("README.md"));
+  const [, tarball] = /^npm pack \/path\/to\/quorate\nnpm add (\S+)/m.exec(read("README.md"));
   const packer = newApplication(t);
-  const commit = packer.run("git", ["rev-parse", "HEAD"], { cwd: root });
-  packer.run("npm", ["pack", "--prefer-offline", `git+${pathToFileURL(root).href}#${commit}`]);
+  packer.run("git", ["clone", "--quiet", root, "clone"]);
+  packer.run("npm", ["pack", "--prefer-offline", packer.path("clone")]);
   const registry = packer.run("npm", ["config", "get", "registry"]);
   for (const [name, [program, ...command]] of Object.entries(COMMANDS)) {
     await t.test(name, (t) => {

@@ -7,6 +7,7 @@ import assert from "node:assert/strict";
 import { execFileSync } from "node:child_process";
 import { basename, delimiter, dirname } from "node:path";
 import { type TestContext, test } from "node:test";
+import { manifest } from "../../../scripts/package/project.mjs";
 import { blocksIn, read } from "../../manual/page.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/ports.ts";
@@ -225,7 +226,11 @@ async function install(t: TestContext): Promise<string> {
   const app = new Application(t);
   const tarball = app.path("quorate.tgz");
   execFileSync("tar", ["-czf", tarball, "-C", dirname(installed), basename(installed)]);
-  await app.run(["-ec", block("mkdir").replace("git+file:///path/to/quorate", tarball)], ENVIRONMENT, "sh");
+  await app.run(
+    ["-ec", block("mkdir").replace("npm pack /path/to/quorate", `cp ${tarball} quorate-${manifest.version}.tgz`)],
+    ENVIRONMENT,
+    "sh",
+  );
   return app.path(PROJECT);
 }
 
