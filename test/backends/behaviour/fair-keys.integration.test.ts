@@ -24,9 +24,9 @@ describe("fair keys", { skip, timeout: 240_000 }, () => {
       while (!(await isTrue())) await pause(5, null, { signal: t.signal });
     };
     const held: (() => void)[] = [];
-    let [starts, hasStarted, isOver] = [0, false, false];
+    let [starts, newStarts, isOver] = [0, 0, false];
     const run = async (input) => {
-      hasStarted ||= input === "new";
+      if (input === "new") newStarts += 1;
       if (input !== "busy" || isOver) return;
       starts += 1;
       await new Promise<void>((resolve) => held.push(resolve));
@@ -52,8 +52,9 @@ describe("fair keys", { skip, timeout: 240_000 }, () => {
       const { stage } = await handle.status();
       // The stage is already "ready" when a delay has ended, so only the ticket shows the admission.
       const isAdmitted = (await fixture.clients[0].kv.count({ prefix: `task/${name}//g/ticket/new/` })) > 0;
-      const waitsForBatch = stage === "running" && !hasStarted;
-      if ((isAdmitted || waitsForBatch) && held.length > 0) {
+      // A claimed task waits for its batch, or for a handler while the backlog has all of them.
+      const waitsInWorker = stage === "running" && (newStarts === 0 || (newStarts < turns && held.length === SLOTS));
+      if ((isAdmitted || waitsInWorker) && held.length > 0) {
         const releases = held.splice(0);
         await catchUp();
         for (const release of releases) release();
