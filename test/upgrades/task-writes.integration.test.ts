@@ -115,50 +115,15 @@ async function writesOf(root, scenario) {
   return [...revisions.values()].map((writes) => writes.map(masked).sort((a, b) => a.localeCompare(b)));
 }
 
-/**
- * Masks IDs, times and the number of a session's write, and shortens long values. Also masks the revision in a copy of an
- * outcome, for which 0.11 stores 0 unless the result is large.
- */
+/** Masks IDs, times and the number of a session's write, and shortens long values. */
 function masked(write) {
   return write
     .replace(/[\da-f]{14}[\da-z]{13}/g, "<ID>")
-    .replace(/(\.done \S+\/)[\da-f]{14} /, "$1<revision> ")
     .replace(/\b[\da-f]{12}\//g, "<time>/")
     .replace(/( leased [\da-f]{16})\.\d+$/, "$1.<number>")
     .replace(/\b\d{12,13}\b/g, "0")
     .replace(',"hasErrorSpace":true', "") // 0.12 does not store it.
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
-}
-
-/** Applies the intended differences to a transaction of the release. */
-function updated(writes) {
-  // The move of a task's first step repeats its attempt count.
-  const isMove = [/^delete task\/job\/\/m\/0/, /^put task\/job\/\/m\/8/].every((op) =>
-    writes.some((each) => op.test(each)),
-  );
-  return (
-    [...writes, ...(isMove ? ["put task/job//a/<ID> 1"] : [])]
-      // The release neither stores nor reads the due time of a task that has failed with its dependency.
-      .map((op) => op.replace('"blocked":true', '$&,"dueMs":0'))
-      // A child starts in the ordinary partition, where it is cancelled without a request unless it is claimed.
-      .filter((op) => !op.includes(" task/child//g/z/"))
-      .map((op) => (op.includes(" task/child//") ? inOrdinaryPartition(op) : op))
-      .sort((a, b) => a.localeCompare(b))
-  );
-}
-
-/** The end of a lone sleep or receive shares the next transaction. */
-function withSharedEnds(transactions) {
-  const endsWait = (writes = []) =>
-    writes.some((op) => /"kind":"(sleep|receive)".*"state":"done"/.test(op) && op.includes("//steps/"));
-  return transactions.flatMap((writes, at) => {
-    if (endsWait(writes)) return [];
-    return [endsWait(transactions[at - 1]) ? [...transactions[at - 1], ...writes] : writes];
-  });
-}
-
-function inOrdinaryPartition(write) {
-  return write.replace("//m/8", "//m/0").replace(/(?<="l(?:ane)?":)\d+/, (partition) => partition - 0x80);
 }
 
 let checkout;
@@ -167,9 +132,6 @@ for (const [name, scenario] of Object.entries(SCENARIOS)) {
     checkout ??= checkOut(LATEST, ["src", "package.json"]);
     const released = await writesOf(checkout, scenario);
     assert.ok(released.length >= 10);
-    const expected = withSharedEnds(released)
-      .map(updated)
-      .filter((writes) => writes.length > 0);
-    assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), expected);
+    assert.deepEqual(await writesOf(new URL("../..", import.meta.url).pathname, scenario), released);
   });
 }

@@ -55,11 +55,11 @@ test(`a counter is linearizable while it converts itself, with lost responses an
     const world = new MemoryWorld(seed);
     const calls: Call[] = [];
     let [order, compacted, hasConverted] = [0, 0, false];
-    const callers = [api.Quorate, api.Quorate, Quorate, Quorate, Quorate].flatMap((Client, index) => {
+    const callers = [api.Quorate, api.Quorate, Quorate, Quorate, Quorate].flatMap((Client) => {
       const { store } = world.client();
       store.faults.latencyMs = () => 1 + world.random.below(20);
       const q = new Client(store);
-      const counter = index === 0 ? q.highRateCounter("c") : q.counter("c");
+      const counter = q.counter("c");
       return [1, 2].map(async () => {
         for (let n = 0; n < 15; n++) {
           const fault = (["applied", "applied", "lost", { lateMs: 30 }] as const)[world.random.below(10)];

@@ -1,4 +1,4 @@
-/** Workers of 0.11 read a task at each notice, and leave a child's notice until the suspension. Current ones do neither. */
+/** A workflow that one version holds gets requests and messages from the other. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
@@ -9,7 +9,7 @@ const skip = missingHistory(LATEST);
 const Old = skip ? undefined : (await importLatest("./core")).Quorate;
 
 for (const [name, Holder, Other] of [
-  ["0.11", Old, Quorate],
+  [LATEST, Old, Quorate],
   ["this release", Quorate, Old],
 ]) {
   test(`a holder of ${name} answers requests, and is resumed at once after its suspension`, { skip }, async () => {

@@ -59,7 +59,7 @@ test(`a worker of ${LATEST} runs a failed task after its rewind, and keeps the t
 });
 
 for (const released of ["parent", "child", "neither"]) {
-  test(`a spawned child is skipped only if it has lost its mark, with ${released} on ${LATEST}`, { skip }, async () => {
+  test(`a spawned child keeps its mark and is retried, with ${released} on ${LATEST}`, { skip }, async () => {
     const { world, q, old, run } = await withReleased();
     const tasksOf = (name) => (released === name ? old : q).tasks;
     tasksOf("child")
@@ -73,6 +73,6 @@ for (const released of ["parent", "child", "neither"]) {
     await world.advance(2_000);
     const status = await run(old.tasks.type("child").handle(id).status({ details: true }));
     assert.deepEqual([status.state, status.parent], ["failed", { type: "parent", id: parent.id }]);
-    assert.equal(await run(q.tasks.type("child").retryFailed()), released === "neither" ? 1 : 0);
+    assert.equal(await run(q.tasks.type("child").retryFailed()), 1);
   });
 }

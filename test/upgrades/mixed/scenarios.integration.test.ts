@@ -9,6 +9,7 @@ import { deploys } from "../scenarios/deploys.ts";
 import { encryption } from "../scenarios/encryption.ts";
 import { failedCleanups } from "../scenarios/failed-cleanups.ts";
 import { failingSteps } from "../scenarios/failing-steps.ts";
+import { groups, unfinishedAdd } from "../scenarios/groups.ts";
 import { keptSteps } from "../scenarios/kept-steps.ts";
 import { kvParticipants } from "../scenarios/kv-participant.ts";
 import { labels } from "../scenarios/labels.ts";
@@ -18,10 +19,12 @@ import { limitedRetries } from "../scenarios/limited-retries.ts";
 import { marked } from "../scenarios/marked.ts";
 import { partitions } from "../scenarios/partitions.ts";
 import { pausedSchedule } from "../scenarios/paused-schedule.ts";
+import { registeredClasses } from "../scenarios/registered-classes.ts";
 import { replicaHints } from "../scenarios/replica-hints.ts";
 import { replicas } from "../scenarios/replicas.ts";
 import { requests } from "../scenarios/requests.ts";
 import { rewinds } from "../scenarios/rewinds.ts";
+import { sharedRefunds } from "../scenarios/shared-refunds.ts";
 import { stableNames } from "../scenarios/stable-names.ts";
 import { endedBackoff } from "../scenarios/step-backoffs.ts";
 import { stepRecords } from "../scenarios/step-records.ts";
@@ -48,16 +51,20 @@ const SCENARIOS = Object.entries({
   endedBackoff,
   failedCleanups,
   failingSteps,
+  groups,
   keptSteps,
   labels,
   largeSteps,
   lateOutcome,
   partitions,
   pausedSchedule,
+  registeredClasses,
   replicas,
   replicaHints,
+  sharedRefunds,
   stuckSaga,
   typedValues,
+  unfinishedAdd,
   uniqueKeys,
 });
 

@@ -22,7 +22,7 @@ async function setUp(t, isEncrypted = false) {
     released,
     run: (promise) => world.runUntil(promise),
     q: new current.Quorate(world.client().store, { classes }),
-    old: new released.Quorate(world.client().store),
+    old: new released.Quorate(world.client().store, { classes }),
     options: isEncrypted ? { codec: encrypted({ keys }) } : {},
     oldOptions: isEncrypted ? { codec: encryption.encrypted({ keys }) } : {},
   };
@@ -104,21 +104,10 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
     return read(value);
   };
 
-  test("it reads a value with lost getters as before, and a returned error with its cause", async (t) => {
-    const cause = new Error("inner");
-    for (const value of [new Payment(1), [new Payment(new Date(0)), 5n], [new Date(0), new Payment({ a: [1] })]]) {
-      assert.deepEqual(
-        await replayed(
-          t,
-          after(
-            () => value,
-            (got) => got,
-          ),
-        ),
-        structuredClone(value),
-      );
-    }
-    const step = () => new Error("outer", { cause });
+  test("it reads a value with lost getters, and a returned error with its cause", async (t) => {
+    const payments = () => [new Date(0), new Payment({ a: [1] })];
+    assert.deepEqual(await replayed(t, after(payments, JSON.stringify)), JSON.stringify(payments()));
+    const step = () => new Error("outer", { cause: new Error("inner") });
     assert.equal(
       await replayed(
         t,
@@ -128,48 +117,31 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
     );
   });
 
-  test("it fails a task with a registered instance, and never hands over its JSON", async (t) => {
-    const message = /a stored value has a type that this release or runtime lacks/;
-    await assert.rejects(
-      replayed(
-        t,
-        after(
-          () => ({ n: 1, fee: new Money(5) }),
-          () => "wrong",
-        ),
-      ),
-      message,
-    );
-    const { run, q, old } = await setUp(t);
-    const type = old.tasks.define("input", () => "wrong");
-    type.start().on("failed", () => undefined);
-    await assert.rejects(run(q.tasks.type("input").run(new Money(5))), message);
-  });
-
-  test("it takes an instance in a thrown error for a lost part, and reads the other new parts", async (t) => {
-    const fields = { fee: new Money(5), fees: [new Money(5)], meta: { inner: new Error("inner"), fee: new Money(5) } };
-    const step = () => Promise.reject(Object.assign(new Error("no"), fields));
-    const handler = (read) => after(step, read);
-    for (const read of [(error) => error.fee, (error) => error.fees, (error) => error.meta.fee])
-      await assert.rejects(replayed(t, handler(read)), /which the copy of the error of "step" lacks/);
-    assert.equal(
+  test("it reads a registered instance in a step, an input and a result", async (t) => {
+    const fee = new Money(5);
+    assert.deepEqual(
       await replayed(
         t,
-        handler((error) => error.meta.inner.message),
+        after(
+          () => ({ fee }),
+          (value) => value.fee,
+        ),
       ),
-      "inner",
+      fee,
     );
+    const { run, q, old } = await setUp(t);
+    old.tasks.define("echo", (input) => [input instanceof Money, input]).start();
+    assert.deepEqual(await run(q.tasks.type("echo").run(fee)), [true, fee]);
+    q.tasks.define("fee", () => fee).start();
+    assert.deepEqual(await run(old.tasks.type("fee").run(null)), fee);
   });
 
-  test("its client lists the JSON of a registered instance, and rejects its result", async (t) => {
-    const { run, q, old } = await setUp(t);
-    const type = q.tasks.define("t", () => ({ fee: new Money(5) }));
-    type.start();
-    const task = await run(type.submit(null));
-    await run(task.result());
-    const handle = old.tasks.type("t").handle(task.id);
-    assert.deepEqual((await run(handle.status())).result, { fee: "5" });
-    await assert.rejects(run(handle.result()), { code: "INVALID_VALUE" });
+  test("it reads the instances in a thrown error", async (t) => {
+    const fee = new Money(5);
+    const step = () =>
+      Promise.reject(Object.assign(new Error("no"), { fees: [fee], meta: { inner: new Error("inner"), fee } }));
+    const read = ({ fees, meta }) => [fees, meta.fee, meta.inner.message];
+    assert.deepEqual(await replayed(t, after(step, read)), [[fee], fee, "inner"]);
   });
 
   test("it runs a saga with a date", async (t) => {

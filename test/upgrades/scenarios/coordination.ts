@@ -1,5 +1,6 @@
 import assert from "node:assert/strict";
 import { directory } from "../../../src/client/backends/files/index.ts";
+import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import type { Quorate } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { temporaryDirectory } from "../releases.ts";
@@ -39,12 +40,12 @@ export const coordination: Readonly<Record<string, Scenario>> = {
   counters: {
     async write({ q, name }) {
       await q.counter(name).add(2n ** 60n);
-      await q.highRateCounter(`${name}-fast`).add(-7);
+      await q.counter(`${name}-fast`).add(-7);
       for (let i = 0; i < 6; i++) await q.shardedCounter(name, { shards: 4 }).add(2);
     },
     async resume({ q, name }) {
       assert.equal(await q.counter(name).add(), 2n ** 60n + 1n);
-      assert.equal(await q.highRateCounter(`${name}-fast`).add(), -6n);
+      assert.equal(await q.counter(`${name}-fast`).add(), -6n);
       const sharded = q.shardedCounter(name, { shards: 4 });
       await sharded.add(1);
       assert.equal(await sharded.get(), 13n);
@@ -101,6 +102,25 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       assert.equal(await counter.get(), 111n);
       await counter.add(1_000);
       assert.equal(await q.counter(name, { layout: "single" }).add(0), 1_111n);
+    },
+  },
+  "converted-counter": {
+    /** Conflicts between clients convert the counter, without an option. */
+    async write({ api, q, name }) {
+      const counters = Array.from({ length: 6 }, () => new api.Quorate(q.store).counter(name));
+      const isConverted = async () =>
+        (await q.store.range(rangeRequest(`counter/${name}//value`))).kvs[0].value.startsWith("per-writer");
+      let total = 0;
+      do {
+        await Promise.all(counters.map((counter) => counter.add(1)));
+        total += counters.length;
+        assert.ok(total < 1_000, "the counter has not converted itself");
+      } while (!(await isConverted()));
+      return String(total);
+    },
+    async resume({ q, name, saved }) {
+      assert.equal(await q.counter(name).get(), BigInt(saved));
+      assert.equal(await q.counter(name).add(5), BigInt(saved) + 5n);
     },
   },
   holders: {

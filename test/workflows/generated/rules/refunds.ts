@@ -1,15 +1,13 @@
 /** The rule for a refund that is both a cleanup and a step in `catch`. */
 import { type Execution, type History, ROOT_ID } from "../history.ts";
 import { pairedAt, withLabel } from "../refunds.ts";
-import { broken, type Findings, tolerated } from "./finding.ts";
+import { broken, type Findings } from "./finding.ts";
 
 /** Such a refund has one key for each charge, and a cancelled order never loses it. */
 export function* refunds(history: History): Findings {
-  const { order, deploys } = history.program;
+  const { order } = history.program;
   if (order === undefined) return;
   const executionsAt = (at: string): Execution[] => history.executions.filter((each) => each.at === at);
-  // A worker of 0.11 runs every cleanup under its own key.
-  const repeated = deploys ? tolerated : broken;
   const last = history.runs.findLast(({ taskId }) => taskId === ROOT_ID);
   const registrations = history.calls.filter(({ at }) => withLabel(at, order.refund) === at);
   for (const [at, calls] of Map.groupBy(registrations, (each) => each.at)) {
@@ -18,8 +16,8 @@ export function* refunds(history: History): Findings {
     for (const cleanup of cleanups) {
       const step = steps.at(-1);
       if (step === undefined || history.mayBeDiscarded(step, cleanup.time)) continue;
-      if (step.key !== cleanup.key) yield repeated("two keys", `${step.id} and ${cleanup.id}`);
-      if (history.results.some(({ value }) => value === step.id)) yield repeated("repeated", cleanup.id);
+      if (step.key !== cleanup.key) yield broken("two keys", `${step.id} and ${cleanup.id}`);
+      if (history.results.some(({ value }) => value === step.id)) yield broken("repeated", cleanup.id);
     }
     // After a retry or a continuation, the handler may not get to the registration again.
     const isRegistered = calls.some(

@@ -5,7 +5,7 @@ import { type ErrorTest, type History, ROOT_ID } from "../history.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 
 /** Matches the refusal of a run, and that of `retry()`. */
-// Workers of 0.11 use the second wording.
+// Workers of 0.10 use the second wording.
 export const REFUSAL =
   /\((?:the handler cannot catch this error|onAmbiguity is "refuse")\)| was not retried: (?!its child \S+ no longer exists)/;
 const LOST_PART = /which the copy of the error of ".*" lacks/;

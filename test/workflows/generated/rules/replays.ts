@@ -51,11 +51,7 @@ export function* identity(history: History): Findings {
   }
   for (const [first, next] of successive(executions, ({ at }) => at)) {
     if (first.key !== next.key && !history.mayBeDiscarded(first, next.time)) {
-      // A worker of 0.11 gives a cleanup its own key, even if it has started with that of its step.
-      const { order, deploys } = history.program;
-      const isOlder =
-        deploys && order && withLabel(first.at, order.refund) === first.at && !first.key.includes("onCancel");
-      yield (isOlder ? tolerated : broken)("a key changed", `${first.at} had ${first.key}, then ${next.key}`);
+      yield broken("a key changed", `${first.at} had ${first.key}, then ${next.key}`);
     }
     if (
       first.key === next.key &&
