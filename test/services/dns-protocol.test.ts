@@ -49,7 +49,12 @@ test("a name that has only subdomains returns NOERROR instead of NXDOMAIN", () =
 test("SRV works for a dotted service name, and skips malformed addresses", () => {
   assert.deepEqual(
     sendQuery("_api.eu._tcp.quorate", "SRV").answers?.map(({ data }) => data),
-    [{ priority: 0, weight: 60, port: 80, target: "0a000007.addr.quorate" }],
+    [`${"0".repeat(31)}1`, "0a000007"].map((label) => ({
+      priority: 0,
+      weight: 60,
+      port: 80,
+      target: `${label}.addr.quorate`,
+    })),
   );
 });
 

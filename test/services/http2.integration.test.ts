@@ -39,13 +39,14 @@ describe("fetch behind nginx", { skip: missing(NGINX), timeout: 120_000 }, async
   setDefaultCACertificates([readFileSync(authority.cacert, "utf8")]);
   const store = new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
   const handler = participantHandler(kvParticipant("stock", Kv.on(store)), { secret, work: async () => null });
-  const service = createServer(async (request, response) => {
+  const serve = async (request, response) => {
     const { url, headers } = request;
     const body = await buffer(request);
     if (!url.startsWith("/stock/")) return void response.end(headers["x-protocol"]);
     const reply = await handler(new Request(`http://stock${url.slice(6)}`, { method: "POST", headers, body }));
     response.writeHead(reply.status, Object.fromEntries(reply.headers)).end(await reply.bytes());
-  });
+  };
+  const service = createServer((request, response) => void serve(request, response));
   await once(service.listen(0, "127.0.0.1"), "listening");
   const [nginx, port] = [new ServerProcess({ name: "nginx" }), await freePort()];
   after(async () => {

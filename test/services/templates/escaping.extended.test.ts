@@ -93,8 +93,8 @@ for (const { program, template, check, flags, injection, value, respondWith } of
       });
       const services = realServices();
       const ids = ["web/1", "web_1", "web 1", identifier("web/1"), "é", "\"'#$x;}\\", "x".repeat(500)];
-      const good = ["::1", "::ffff:127.0.0.1", "localhost"];
-      const bad = ["127.0.0.1:80", "[::1]", "::1%lo", "a;b", "a#", "127.0.0.256", "$x", "unix", "gone.invalid"];
+      const good = ["::1", "[::1]", "::ffff:127.0.0.1", "localhost"];
+      const bad = ["[::1]x", "::1%lo", "a;b", "a#", "127.0.0.256", "$x", "unix", "gone.invalid"];
       for (const id of [...ids, "a\nserver 127.0.0.1:9;"]) await services.register({ ...instance, id });
       for (const address of [...good, ...bad]) await services.register({ ...instance, address });
       const { text, notes } = await render(source, services, check);

@@ -263,3 +263,35 @@ test("a branch that needs too many comparisons to go first has a conflict", asyn
   await world.runUntil(participant.commit("quorate-2", {}));
   await world.runUntil(written);
 });
+
+test("branches that go before waiting writes stay serializable", async () => {
+  for (let seed = 1; seed <= 4; seed++) {
+    const world = new TransactionWorld(seed);
+    const increase = async (keys) => keys.put("a/1", `${(await keys.get("a/1"))?.value ?? ""}+`);
+    const loops = Array.from({ length: 8 }, async (_, n) => {
+      const { q, orders } = world.startProcess();
+      orders.latencyMs = 20 + 31 * n;
+      for (let round = 0; round < 6; round++) {
+        if (n < 2) await q.kv.transaction(increase, { timeoutMs: 600_000, attempts: 1_000 });
+        else {
+          const work = async (tx) => {
+            const keys = tx.on(q.kv, { locking: n === 7 ? "pessimistic" : "optimistic" });
+            const read = n % 2 === 0 ? await keys.get("a/1") : (await keys.range({ prefix: "a/" }))[0];
+            await tx.on(orders).set(`${n}`, "placed");
+            await (n === 2 ? increase(keys) : keys.put(`copy/${n}/${round}`, read?.value ?? ""));
+          };
+          await q.transaction(work, { attempts: 1_000, timeoutMs: 600_000 });
+        }
+      }
+    });
+    await world.runUntil(Promise.all(loops));
+    await world.advance(1_000);
+    assert.equal(world.value("a/1").length, 18);
+    const { q } = world.startProcess();
+    const copies = await world.runUntil(Array.fromAsync(q.kv.range({ prefix: "copy/" })));
+    assert.equal(copies.length, 30);
+    for (const { value, revision } of copies)
+      assert.equal(value, (await world.runUntil(q.kv.get("a/1", { revision })))?.value ?? "");
+    world.assertClean();
+  }
+});
