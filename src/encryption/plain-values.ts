@@ -40,7 +40,7 @@ const LAYOUTS = {
   task: {
     messages: /^[mkdxjvl]\//,
     metadata:
-      /^(?:t$|activity$|archive\/[^/]+\/late$|(?:[acefgioqsuw]|debounce|groups|members|results-used|secrets|started|unique|worker)\/)/,
+      /^(?:t$|activity$|archive\/[^/]+\/late$|(?:[acefgioqsuw]|debounce|ended|ended-checked|groups|members|results-used|secrets|started|unique|worker)\/)/,
   },
   queue: { messages: /^[mkdx]\//, metadata: /^(?:t$|(?:[acfgiosuw]|debounce|secrets|worker)\/)/ },
   topic: { messages: /^(?:l|g\/[^/]+\/[xj])\//, metadata: /^(?:t$|format$|(?:[gkopwyz]|format|secrets)\/)/ },

@@ -89,6 +89,8 @@ export interface Finishing {
   /** The result, if the record does not hold it. */
   readonly result?: ByteString | undefined;
   readonly effects?: Pick<Effects, "operations" | "bytes"> | undefined;
+  /** The type that `whenEnded` names for this ending. */
+  readonly follower?: string | undefined;
 }
 
 /** The task fails, and its message, which cannot be read, is kept as a dead letter together with its chunks. */

@@ -14,6 +14,7 @@ import { QueueState } from "../../queue/queue-state.ts";
 import type { Layout } from "../../queue/store/layout.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { DeadlineLeases } from "./deadline-leases.ts";
+import type { WhenEnded } from "./options/when-ended.ts";
 import type { UniqueLookups } from "./unique-lookups.ts";
 
 /** How far the comparison of one set of options with the workers' has got (`producer-check.ts`). */
@@ -49,6 +50,8 @@ export class TaskTypeState {
   /** The submissions with a unique key in flight. Another with that key waits for its end, instead of conflicting. */
   readonly uniqueWrites: Map<string, Promise<unknown>> = new Map();
   uniqueLookups: UniqueLookups | undefined;
+  /** The option of the latest handle that has it. */
+  whenEnded: WhenEnded | undefined;
   /** The submissions with `debounce.collect` in flight, by marker (`../admin/changes/collected-submit.ts`). */
   readonly collectors: Map<string, unknown> = new Map();
   /** The read of the encryption mark that concurrent `schedules.put` calls share. */
@@ -61,6 +64,8 @@ export class TaskTypeState {
   hurriedUntil: number = Number.NEGATIVE_INFINITY;
   /** Delivers the messages of `tx.send`. The type's workers share the function, or they would be reported as duplicates. */
   sendingHandler: unknown;
+  /** The same for the relays of `tx.submit`. It is set once a worker has seen `TaskKeys.submittingMarker`. */
+  submittingHandler: unknown;
   /** Whether the type has `TaskKeys.sendingMarker`. Undefined until a worker has listed the control keys. */
   hasSendingMarker: boolean | undefined;
   readonly #store: Store;

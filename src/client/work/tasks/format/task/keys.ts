@@ -19,6 +19,10 @@ export type Signal =
   | { readonly type: "delay" }
   /** The type has been sent a message with `tx.send`. */
   | { readonly type: "sending" }
+  /** The type has had a submission with `debounce` or `unique` in an SQL transaction. */
+  | { readonly type: "submitting" }
+  /** A task has ended that needs a follower, or a hold on those has changed. */
+  | { readonly type: "ending" }
   /** The members of a group must be cancelled. */
   | { readonly type: "groupStop"; readonly group: string }
   /** A task waits for a group to settle. */
@@ -191,6 +195,18 @@ export class TaskKeys {
     return `${this.#prefix}members/${encodeId(group)}/`;
   }
 
+  /** See `ending-notice.ts`. They have no lease. */
+  endingNotices(state: "failed" | "cancelled"): ByteString {
+    return `${this.allEndingNotices}${state}/`;
+  }
+  get allEndingNotices(): ByteString {
+    return `${this.#prefix}ended/`;
+  }
+  /** An `EndingCursor`. */
+  endingCursor(state: "failed" | "cancelled"): ByteString {
+    return `${this.#prefix}ended-checked/${state}`;
+  }
+
   /** See `activity.ts`. */
   get activity(): ByteString {
     return `${this.#prefix}activity`;
@@ -255,6 +271,18 @@ export class TaskKeys {
   /** Put with each task of `tx.send`, so that the workers of the recipient's type run those too. */
   get sendingMarker(): ByteString {
     return `${this.signals}via-sql`;
+  }
+  /** The same for the tasks of `tx.submit` that relay a submission. */
+  get submittingMarker(): ByteString {
+    return `${this.signals}via-submit`;
+  }
+  /** Put with each notice of an ending. */
+  get endingMarker(): ByteString {
+    return `${this.signals}when-ended`;
+  }
+  /** Each holds the labels of tasks that are being erased, whose notices must not become followers. It has a lease. */
+  get endingHolds(): ByteString {
+    return `${this.endingMarker}/`;
   }
   /** Put with the first members of each group, so that the workers sweep the groups. */
   get groupsMarker(): ByteString {
@@ -321,6 +349,10 @@ export class TaskKeys {
         return { type: "delay" };
       case "via-sql":
         return { type: "sending" };
+      case "via-submit":
+        return { type: "submitting" };
+      case "when-ended":
+        return { type: "ending" };
       case "with-groups":
         return { type: "hasGroups" };
       case "x":

@@ -54,6 +54,12 @@ export interface UniqueKey {
   readonly name: ByteString;
   readonly until: "started" | "finished";
   readonly hasQueueTimeout?: true | undefined;
+  /** Set if it was submitted with `onConflict: "replace"`, so that it looks for its own replacement before each run. */
+  readonly isReplaceable?: true | undefined;
+  /** The ID of the task that it has replaced. */
+  readonly replaces?: string | undefined;
+  /** The ID of an earlier holder whose cleanup steps must end before this task starts. */
+  readonly awaits?: string | undefined;
 }
 
 /** The message of a task. `id` must be serialized first; see `sources.ts`. */
@@ -113,6 +119,11 @@ export interface History {
   readonly dueMs?: number | undefined;
   /** Set if the task failed after its cancellation. A retry only completes that. */
   readonly isCancelled?: true | undefined;
+  /** The task that follows this ending. It is set together with the notice; see `ending-notice.ts`. */
+  readonly follower?: TaskReference | undefined;
+  /** The IDs of the tasks that held its unique key before and after it, with `onConflict: "replace"`. */
+  readonly replaces?: string | undefined;
+  readonly replacedBy?: string | undefined;
   readonly priority?: number;
   readonly key?: string | undefined;
   readonly labels?: TaskLabels | undefined;
@@ -280,5 +291,6 @@ export function historyOfJob(job: Job, submittedAt: number, priority: number): H
     hasErrorSpace,
     run,
     scheduledAt,
+    replaces: job.unique?.replaces,
   };
 }
