@@ -273,6 +273,10 @@ export type { MessageFailed } from "./client/work/handlers/message-failures.ts";
 export { NonRetryableError } from "./client/work/handlers/non-retryable.ts";
 export { SharedLimit, type SharedLimitOptions } from "./client/work/handlers/shared-limit.ts";
 export type { WorkerInfo, WorkerListOptions, WorkerOutage } from "./client/work/handlers/worker-registry.ts";
+export type { CancelAllOptions } from "./client/work/operations/bulk-cancel.ts";
+export type { TaskPurgeOptions } from "./client/work/operations/bulk-remove.ts";
+export type { RetryFailedOptions } from "./client/work/operations/bulk-retry.ts";
+export type { FailedTasksOptions } from "./client/work/operations/selection.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
 export { Delivery } from "./client/work/queue/delivery/delivery.ts";
@@ -338,12 +342,6 @@ export type { TaskRetryOptions } from "./client/work/tasks/admin/repair/retry.ts
 export type { TaskRewindOptions, TaskRewindResult } from "./client/work/tasks/admin/repair/rewind.ts";
 export type { StepSelector } from "./client/work/tasks/admin/repair/step-selector.ts";
 export type { PauseKeyOptions } from "./client/work/tasks/all-types.ts";
-export type { CancelAllOptions } from "./client/work/tasks/bulk-cancel.ts";
-export type {
-  FailedTasksOptions,
-  RetryFailedOptions,
-  TaskPurgeOptions,
-} from "./client/work/tasks/bulk-changes.ts";
 export type { TaskStage, TaskState } from "./client/work/tasks/format/stage.ts";
 export type { OutputSource } from "./client/work/tasks/format/steps/output-format.ts";
 export type { GroupCounts } from "./client/work/tasks/format/task/group-format.ts";

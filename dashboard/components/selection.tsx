@@ -11,6 +11,8 @@ export interface RowAction<Row> {
   readonly appliesTo?: (row: Row) => boolean;
   readonly confirm: (count: number, rows: readonly Row[]) => string;
   readonly done: (count: number) => string;
+  /** Returns the rows in the order in which `run` gets them; default: that of the table. */
+  readonly order?: (rows: readonly Row[]) => Promise<readonly Row[]>;
   readonly run: (row: Row) => Promise<unknown>;
 }
 
@@ -33,7 +35,8 @@ interface SelectableProps<Row> extends TableProps<Row> {
 const CHANGED = "It has changed since it was selected, or no longer exists.";
 
 /** Returns the reason for each row that failed. It handles one row at a time, so that replayed messages keep their order. */
-async function applyToEach<Row>(rows: readonly Row[], { run }: RowAction<Row>): Promise<Map<Row, string>> {
+async function applyToEach<Row>(given: readonly Row[], { order, run }: RowAction<Row>): Promise<Map<Row, string>> {
+  const rows = (await order?.(given)) ?? given;
   const failures = new Map<Row, string>();
   for (const [at, row] of rows.entries()) {
     try {
@@ -68,8 +71,7 @@ export function SelectableTable<Row>({ rowName, selection, actions, ...table }: 
   const perform = async (action: RowAction<Row>, targets: readonly Row[]): Promise<number> => {
     setReport(undefined);
     setBusy(true);
-    const failures = await applyToEach(targets, action);
-    setBusy(false);
+    const failures = await applyToEach(targets, action).finally(() => setBusy(false));
     select(selected.filter((row) => !targets.includes(row) || (failures.has(row) && failures.get(row) !== CHANGED)));
     refresh();
     if (failures.size === 0) return targets.length;

@@ -1,9 +1,8 @@
 /** A bulk cancellation makes none of its tasks fail or run, and takes the workflows that only wait for a backoff. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { inCancelOrder } from "../../dashboard/pages/work/cancel-order.ts";
-import { changeMatchingTasks, findTasks } from "../../src/dashboard/routes/task-matches.ts";
 import { setUp } from "../workflows/fixture.ts";
+import { fromDashboard } from "./management/shown-selection.ts";
 import { addClient } from "./program.ts";
 
 const labels = { customer: "c42" };
@@ -36,22 +35,16 @@ function slowSetUp() {
   return { ...fixture, workers, cancel, states };
 }
 
-async function fromDashboard(q, type: string): Promise<number> {
-  const context = { q, call: { signal: new AbortController().signal, timeoutMs: 60_000 } };
-  const filter = { type, labels: "customer=c42" };
-  const tasks = inCancelOrder((await findTasks.run(filter, context)).tasks);
-  let count = 0;
-  while (tasks.length > 0)
-    count += await changeMatchingTasks.run({ ...filter, tasks: tasks.splice(0, 2), operation: "cancel" }, context);
-  return count;
-}
-
 /** The types of consecutive tasks, and the call. */
 const CALLS = {
   "all types": [["c", "b", "a"], (q) => q.tasks.cancelAll({ labels, state: UNFINISHED })],
   "all types, in the other order": [["a", "b", "c"], (q) => q.tasks.cancelAll({ labels, state: UNFINISHED })],
   "one type": [["a"], (q) => q.tasks.type("a").cancelAll({ labels, state: UNFINISHED })],
-  "the dashboard": [["a"], (q) => fromDashboard(q, "a")],
+  "the dashboard": [["a"], (q) => fromDashboard(q, ["a"], "cancel", { labels: "customer=c42" })],
+  "the dashboard, across types": [
+    ["c", "b", "a"],
+    (q) => fromDashboard(q, ["a", "b", "c"], "cancel", { labels: "customer=c42" }),
+  ],
 } as const;
 
 for (const [name, [names, cancelAll]] of Object.entries(CALLS)) {

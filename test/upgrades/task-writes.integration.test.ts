@@ -112,7 +112,14 @@ async function writesOf(root, scenario) {
   const wait = () => new Promise((resolve) => store.clock.after(5_000, resolve));
   const type = (handler, options) => q.tasks.define("job", handler, options);
   await world.runUntil(scenario({ type, wait, q, library }).then(wait));
-  return [...revisions.values()].map((writes) => writes.map(masked).sort((a, b) => a.localeCompare(b)));
+  const hasCalls = [...revisions.values()].flat().some((write) => write.includes(":call:"));
+  const mask = (write) => masked(hasCalls ? withoutIsOnly(write) : write);
+  return [...revisions.values()].map((writes) => writes.map(mask).sort((a, b) => a.localeCompare(b)));
+}
+
+/** 0.12 does not store this field of a call, which counts in the size of the step and of its archive. */
+function withoutIsOnly(write) {
+  return write.replace(',"isOnly":true', "").replace(/(\/archive\/\w+\/|:call:\w+:1 |"stepBytes":)\d+/g, "$1<size>");
 }
 
 /** Masks IDs, times and the number of a session's write, and shortens long values. */

@@ -5,11 +5,12 @@ import type { FilterFields } from "../../../src/dashboard/routes/task-filter.ts"
 import type { BulkOperation, Matches } from "../../../src/dashboard/routes/task-matches.ts";
 import { type Loose, messageOf, refresh } from "../../api.ts";
 import { Action, type Change, formatCount, get, Notice, send } from "../../components/index.ts";
-import { inCancelOrder } from "./cancel-order.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
+import { BATCH, inAnyOrder, inBatches } from "./task-batches.ts";
 import { MAY_SKIP_CLEANUPS } from "./task-repairs.ts";
 import { applyTypedSearch } from "./task-search.tsx";
+import { isFinished } from "./task-state.tsx";
 
 type Match = Matches["tasks"][number];
 type Stage = Match["stage"];
@@ -24,7 +25,6 @@ interface Operation {
   readonly appliesTo: (stage: Stage) => boolean;
 }
 
-const BATCH = 50;
 const REFUSALS: Partial<Record<BulkOperation, string>> = {
   retry: " or refused the retry",
   cancel: " or refused the cancellation",
@@ -151,15 +151,22 @@ function Count({
   }, [isRequested]);
 
   const change = async ({ operation, done, keepSteps = false }: Operation, all: readonly Match[]): Promise<void> => {
-    let [sent, changed] = [0, 0];
+    const needsOrder = operation === "remove" ? !all.every(({ state }) => isFinished(state)) : operation !== "wake";
+    const batches = needsOrder
+      ? await inBatches(
+          operation,
+          all.map((task) => ({ ...task, type: filter.type })),
+        )
+      : inAnyOrder(all);
+    let [next, sent, changed] = [0, 0, 0];
     await repeat(async () => {
-      const tasks = all.slice(sent, sent + BATCH).map(({ id, state, asOf }) => ({ id, state, asOf }));
+      const tasks = (batches[next++] ?? []).map(({ id, state, asOf }) => ({ id, state, asOf }));
       changed += await send("changeMatchingTasks", { ...filter, tasks, operation, keepSteps });
       sent += tasks.length;
       const cause = `had changed since the count${REFUSALS[operation] ?? ""}`;
       const skipped = sent > changed ? ` Skipped ${formatCount(sent - changed)} that ${cause}.` : "";
       setStatus(`${done} ${formatCount(changed)} of ${plural(all.length, "task")}.${skipped}`);
-      return sent < all.length;
+      return next < batches.length;
     }, `Up to ${BATCH} more tasks may have been changed. Count again to continue.`);
     refresh();
   };
@@ -179,7 +186,7 @@ function Count({
           if (!request()) throw new Error("the filter has changed since the count, so its tasks are counted again");
           return {
             confirm: `${label} of the type "${filter.type}"? ${each.note}`,
-            run: () => change(each, each.operation === "cancel" ? inCancelOrder(tasks) : tasks),
+            run: () => change(each, tasks),
           };
         };
         return (

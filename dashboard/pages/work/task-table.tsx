@@ -15,6 +15,7 @@ import {
 } from "../../components/index.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { OneLine, plural, Reason } from "./parts.tsx";
+import { inBatches } from "./task-batches.ts";
 import { LabelLinks } from "./task-labels.tsx";
 import { accepts, skippedCleanups } from "./task-repairs.ts";
 import { asShown, isFinished, PauseEnd, StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
@@ -22,12 +23,17 @@ import { attemptsOf, hasStepBackoff, mayHaveStepBackoff, summarizeWaits } from "
 
 export type ListedTask = TaskRows["tasks"][number];
 
+function orderFor(operation: "retry" | "cancel"): (tasks: readonly ListedTask[]) => Promise<ListedTask[]> {
+  return async (tasks) => (await inBatches(operation, tasks)).flat();
+}
+
 const ACTIONS: readonly RowAction<ListedTask>[] = [
   {
     label: "Retry selected",
     appliesTo: (task) => accepts(task, "retry"),
     confirm: (count) => `Run ${plural(count, "task")} again?`,
     done: (count) => `Retried ${plural(count, "task")}`,
+    order: orderFor("retry"),
     run: (task) => send("changeTask", { ...asShown(task), operation: "retry" }),
   },
   {
@@ -35,6 +41,7 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     appliesTo: (task) => accepts(task, "retry") || accepts(task, "keepSteps"),
     confirm: (count) => `Run ${plural(count, "task")} again? ${KEEP_STEPS}`,
     done: (count) => `Retried ${plural(count, "task")}`,
+    order: orderFor("retry"),
     run: (task) => send("changeTask", { ...asShown(task), operation: "retry", keepSteps: true }),
   },
   {
@@ -57,7 +64,8 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     appliesTo: (task) => !isFinished(task.state) || accepts(task, "cancel"),
     confirm: (count) => `Cancel ${plural(count, "task")}? Cleanup steps run. A cancelled task cannot be retried.`,
     done: (count) => `Requested cancellation of ${plural(count, "task")}`,
-    run: (task) => send("changeTask", { ...asShown(task), operation: "cancel" }),
+    order: orderFor("cancel"),
+    run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", mayBeCancelled: true }),
   },
   {
     label: "Keep steps of selected and cancel",
@@ -65,7 +73,8 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     appliesTo: (task) => accepts(task, "cancelKeepingSteps"),
     confirm: (count) => `Cancel ${plural(count, "task")}? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`,
     done: (count) => `Requested cancellation of ${plural(count, "task")}`,
-    run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", keepSteps: true }),
+    order: orderFor("cancel"),
+    run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", mayBeCancelled: true, keepSteps: true }),
   },
   {
     label: "Remove selected",

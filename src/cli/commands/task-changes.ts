@@ -1,8 +1,6 @@
 /** Implements the `quorate task` subcommands that change existing tasks. A change of many tasks needs `--all`. */
 import { type Command } from "commander";
-import type { TaskRetryOptions } from "../../client/work/tasks/admin/repair/retry.ts";
-import type { CancelAllOptions } from "../../client/work/tasks/bulk-cancel.ts";
-import type { TaskPurgeOptions } from "../../client/work/tasks/bulk-changes.ts";
+import type { CancelAllOptions, TaskPurgeOptions, TaskRetryOptions } from "../../client/work/operations.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, type Output } from "../client-options.ts";

@@ -18,6 +18,7 @@
 import type { Clock, Random } from "../../environment.ts";
 import type { QuorateError } from "../../errors.ts";
 import type {
+  ByteString,
   DeleteRangeResult,
   LeaseId,
   PutRequest,
@@ -250,6 +251,12 @@ export interface QuotaStatus {
 export interface DatabaseServer {
   readonly keyLimit: KeyLimit;
   readonly activity: ClientActivity;
+  /** Returns the first key of each name in a range, or of its first names. A name begins at `nameAt`, and ends with "//". */
+  readonly firstKeys: (
+    range: GrantedRange,
+    nameAt: number,
+    options: CallOptions,
+  ) => Promise<{ readonly keys: readonly ByteString[]; readonly more: boolean }>;
   /** Set by the client, whose task types it needs. */
   inbox?: TaskInbox;
   /** Yields the submissions that are committed, but not yet keys. Set by the client. */

@@ -2,7 +2,7 @@
 
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import type { CallOptions, GrantedRange, Store } from "../connection/store.ts";
+import type { CallOptions, DatabaseServer, GrantedRange, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
 import { prefixEnd, prefixRange, rangeRequest } from "./requests.ts";
 
@@ -12,7 +12,7 @@ export async function hasKeys(store: Store, prefix: ByteString, options?: CallOp
 }
 
 /**
- * Yields every name of the given kind that has at least one key, in byte order. Each name costs one round trip.
+ * Yields every name of the given kind that has at least one key, in byte order. Except on PostgreSQL, each name costs one round trip.
  * @param ignored matches the keys that do not count, after their name's prefix
  */
 export async function* listNames(
@@ -75,18 +75,26 @@ async function* namesIn(
   ctx: OperationContext,
   ignored?: RegExp,
 ): AsyncGenerator<string, void, undefined> {
-  for (let from = first; from < rangeEnd;) {
+  const read = async (from: ByteString): ReturnType<DatabaseServer["firstKeys"]> => {
+    if (store.databaseServer !== undefined && ignored === undefined)
+      return await store.databaseServer.firstKeys({ key: from, rangeEnd }, prefix.length, ctx.callOptions());
     const request = rangeRequest(from, { rangeEnd, limit: 1, keysOnly: true, maxCount: 0 });
-    const key = (await ctx.race(store.range(request, ctx.callOptions()))).kvs[0]?.key;
-    if (key === undefined) return;
-    const end = key.indexOf("//", prefix.length);
-    // This library writes no key without that separator.
-    if (end < 0 || ignored?.test(key.slice(end + 2))) {
-      from = `${key}\0`;
-      continue;
+    const { kvs } = await store.range(request, ctx.callOptions());
+    return { keys: kvs.map(({ key }) => key), more: kvs.length > 0 };
+  };
+  for (let from = first; from < rangeEnd;) {
+    const { keys, more } = await ctx.race(read(from));
+    for (const key of keys) {
+      const end = key.indexOf("//", prefix.length);
+      // This library writes no key without that separator.
+      if (end < 0 || ignored?.test(key.slice(end + 2))) {
+        from = `${key}\0`;
+        continue;
+      }
+      // An empty name is not valid, so another program wrote that key too.
+      if (end > prefix.length) yield textOf(key.slice(prefix.length, end));
+      from = prefixEnd(key.slice(0, end + 2));
     }
-    // An empty name is not valid, so another program wrote that key too.
-    if (end > prefix.length) yield textOf(key.slice(prefix.length, end));
-    from = prefixEnd(key.slice(0, end + 2));
+    if (!more) return;
   }
 }

@@ -3,6 +3,9 @@
  * plain data, so that a front end only parses its input and presents the result.
  */
 
+export { isAsShown } from "./operations/as-shown.ts";
+export type { CancelAllOptions } from "./operations/bulk-cancel.ts";
+export type { TaskPurgeOptions } from "./operations/bulk-remove.ts";
 export {
   asEncrypted,
   decryptBytes,
@@ -24,6 +27,15 @@ export {
   revisionOfType,
 } from "./operations/revisions.ts";
 export {
+  type BulkOperation,
+  batchesFor,
+  changeFailed,
+  changeShown,
+  readVersion,
+  type ShownStage,
+  type TaskBatch,
+} from "./operations/shown-tasks.ts";
+export {
   type ActivityFilter,
   type ActivityView,
   type FailingStepRow,
@@ -44,3 +56,4 @@ export { type Explanation, explainTask, explainTasks, hasMessage, readStep } fro
 export { readTotals, type Totals } from "./operations/views/totals.ts";
 export { readWorkers, type WorkerStatus } from "./operations/views/workers.ts";
 export type { SettingsView } from "./tasks/admin/listing/settings-view.ts";
+export type { TaskRetryOptions } from "./tasks/admin/repair/retry.ts";

@@ -1,17 +1,11 @@
-/**
- * Limits an action to what the page has shown. A query returns the store's revision as `asOf`, and the action passes it
- * back. What was created or has finished after that revision was not confirmed, so the action leaves it alone.
- */
-import { OperationContext } from "../../client/context/operation-context.ts";
-import { rangeRequest } from "../../client/kv/requests.ts";
-import { isUnfinished, STATES } from "../../client/work/tasks/admin/listing/filter.ts";
-import { taskUnknown } from "../../client/work/tasks/format/errors.ts";
-import type { StoredTask } from "../../client/work/tasks/format/stage.ts";
-import { readTasks } from "../../client/work/tasks/store/stored-task.ts";
+/** The guards that limit an action on one task to what the page has shown. */
+import { isAsShown, readVersion } from "../../client/work/operations.ts";
 import type { TaskReference, TaskState } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { type Context, changed, type Guard } from "../route.ts";
+import { changed, type Guard } from "../route.ts";
+
+export { revisionOfType } from "../../client/work/operations.ts";
 
 export interface AsOf {
   readonly asOf: number;
@@ -24,45 +18,24 @@ export interface Shown extends AsOf {
 export type ShownTask = TaskReference & Shown;
 
 export const AS_OF: Spec<AsOf> = { asOf: required(is.revision) };
-export const SHOWN: Spec<Shown> = { ...AS_OF, state: required(is.oneOf(...STATES)) };
-
-/** Reads a key of the type, because the user may have no permission for others. */
-export async function revisionOfType(type: string, { q, call }: Context): Promise<number> {
-  const { keys } = q.tasks.type(type).childType.typeContext;
-  return (await q.store.range(rangeRequest(keys.records), call)).header.revision;
-}
-
-export function isUnchanged({ recordKv }: StoredTask, { asOf }: AsOf): boolean {
-  return recordKv.modRevision <= asOf;
-}
-
-/** An unfinished task changes all the time, so it only has to be the same task, and still unfinished. */
-export function isAsShown(task: StoredTask, shown: Shown): boolean {
-  if (isUnfinished(shown.state)) return isUnfinished(task.state) && task.recordKv.createRevision <= shown.asOf;
-  return task.state === shown.state && isUnchanged(task, shown);
-}
-
-/** @throws QuorateError `TASK_UNKNOWN` */
-export async function readTask({ type, id }: TaskReference, { q, call }: Context): Promise<StoredTask> {
-  using ctx = new OperationContext(q.store.clock, call);
-  const [task] = await readTasks(q.tasks.type(type).childType.typeContext, [id], false, ctx);
-  if (task === undefined) throw taskUnknown(id);
-  return task;
-}
+export const SHOWN: Spec<Shown> = {
+  ...AS_OF,
+  state: required(is.oneOf("blocked", "waiting", "running", "done", "cancelled", "failed")),
+};
 
 function hasMoved({ id, state }: ShownTask): string {
   return `task "${id}" is no longer ${state}, or has run since it was shown`;
 }
 
 export const taskIsAsShown: Guard<ShownTask> = async (shown, context) =>
-  isAsShown(await readTask(shown, context), shown) ? undefined : hasMoved(shown);
+  isAsShown(await readVersion(shown, context), shown) ? undefined : hasMoved(shown);
 
 /** For an action on the delay or wait that was shown. */
 export const taskHasNotRun: Guard<ShownTask> = async (shown, context) =>
-  isUnchanged(await readTask(shown, context), shown) ? undefined : hasMoved(shown);
+  (await readVersion(shown, context)).changedAt <= shown.asOf ? undefined : hasMoved(shown);
 
 export const isSameTask: Guard<TaskReference & AsOf> = async (shown, context) =>
-  (await readTask(shown, context)).recordKv.createRevision <= shown.asOf
+  (await readVersion(shown, context)).createdAt <= shown.asOf
     ? undefined
     : `task "${shown.id}" was replaced by another with its ID`;
 

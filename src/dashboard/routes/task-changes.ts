@@ -1,24 +1,15 @@
 /** Defines the routes that pause and resume task types, and submit or change tasks. */
 import { isDeepStrictEqual } from "node:util";
 import { parseInput } from "../../client/kv/standard-schema.ts";
-import { removeFailed, retryFailed } from "../../client/work/tasks/bulk-changes.ts";
+import { changeFailed, readVersion, revisionOfType } from "../../client/work/operations.ts";
 import type { TaskReference } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { AS_BUTTONS } from "../advice.ts";
 import { typeToWrite } from "../encryption.ts";
 import { HttpError } from "../http.ts";
-import { type Action, action, IN_THE_WRITE, type Query, query } from "../route.ts";
-import {
-  AS_OF,
-  type AsOf,
-  isUnchanged,
-  requireDone,
-  revisionOfType,
-  type ShownTask,
-  taskHasNotRun,
-  taskIsAsShown,
-} from "./as-shown.ts";
+import { type Action, action, type Context, IN_THE_WRITE, type Query, query } from "../route.ts";
+import { AS_OF, type AsOf, requireDone, type ShownTask, taskHasNotRun, taskIsAsShown } from "./as-shown.ts";
 import { PAUSE_CHANGE, type PauseChange, pauseDifference } from "./pauses.ts";
 import { FILTER_FIELDS, type FilterFields, filterOf } from "./task-filter.ts";
 import { parseValue, SHOWN_TASK, TASK } from "./task-steps.ts";
@@ -72,18 +63,41 @@ export const setTaskTypePaused: Action<{ type: string } & PauseChange, null> = a
   },
 );
 
-export const changeTask: Action<ShownTask & { operation: "retry" | "remove" | "cancel"; keepSteps?: boolean }, null> =
-  action(
-    { ...SHOWN_TASK, operation: required(is.oneOf("retry", "remove", "cancel")), keepSteps: is.exactBoolean },
-    taskIsAsShown,
-    async ({ operation, keepSteps = false, ...task }, { q, call }) => {
-      const { type, id, state } = task;
-      const handle = q.tasks.type(type).handle(id);
-      if (operation !== "remove") return requireDone(task, await handle[operation]({ ...call, keepSteps }));
-      const isFinished = state === "done" || state === "failed" || state === "cancelled";
-      return requireDone(task, isFinished && (await handle.remove({ ...call, state })));
-    },
-  );
+interface TaskChange extends ShownTask {
+  readonly operation: "retry" | "remove" | "cancel";
+  readonly keepSteps?: boolean;
+  /** For the cancellation of several tasks, in which a parent cancels its children before their turn. */
+  readonly mayBeCancelled?: boolean;
+}
+
+async function isCancelledSince(change: TaskChange, context: Context): Promise<boolean> {
+  if (change.mayBeCancelled !== true) return false;
+  const { state, createdAt } = await readVersion(change, context);
+  return state === "cancelled" && createdAt <= change.asOf;
+}
+
+export const changeTask: Action<TaskChange, null> = action(
+  {
+    ...SHOWN_TASK,
+    operation: required(is.oneOf("retry", "remove", "cancel")),
+    keepSteps: is.exactBoolean,
+    mayBeCancelled: is.exactBoolean,
+  },
+  async (change, context) => {
+    const difference = await taskIsAsShown(change, context);
+    return difference !== undefined && (await isCancelledSince(change, context)) ? undefined : difference;
+  },
+  async (change, context) => {
+    const [{ type, id, state, operation, keepSteps = false }, { q, call }] = [change, context];
+    const handle = q.tasks.type(type).handle(id);
+    if (operation !== "remove") {
+      const isDone = await handle[operation]({ ...call, keepSteps });
+      return requireDone(change, isDone || (await isCancelledSince(change, context)));
+    }
+    const isFinished = state === "done" || state === "failed" || state === "cancelled";
+    return requireDone(change, isFinished && (await handle.remove({ ...call, state })));
+  },
+);
 
 /** The filter's `state` and `stage` can only be `failed`. */
 type FailedTasks = FilterFields & { readonly type: string };
@@ -102,18 +116,13 @@ export const countFailedTasks: Query<FailedTasks, AsOf & { count: number }> = qu
 export const retryFailedTasks: Action<FailedTasks & AsOf & { keepSteps?: boolean }, number> = action(
   { ...FAILED_TASKS, ...AS_OF, keepSteps: is.exactBoolean },
   IN_THE_WRITE,
-  ({ type, asOf, keepSteps = false, ...fields }, { q, call }) => {
-    const { typeContext } = q.tasks.type(type).childType;
-    const options = { ...filterOf(fields), ...call, keepSteps };
-    return retryFailed(typeContext, options, AS_BUTTONS, (task) => isUnchanged(task, { asOf }));
-  },
+  ({ type, asOf, keepSteps = false, ...fields }, context) =>
+    changeFailed({ type, operation: "retry", filter: filterOf(fields), asOf, keepSteps, say: AS_BUTTONS }, context),
 );
 
 export const removeFailedTasks: Action<FailedTasks & AsOf, number> = action(
   { ...FAILED_TASKS, ...AS_OF },
   IN_THE_WRITE,
-  ({ type, asOf, ...fields }, { q, call }) => {
-    const { typeContext } = q.tasks.type(type).childType;
-    return removeFailed(typeContext, { ...filterOf(fields), ...call }, (task) => isUnchanged(task, { asOf }));
-  },
+  ({ type, asOf, ...fields }, context) =>
+    changeFailed({ type, operation: "remove", filter: filterOf(fields), asOf, say: AS_BUTTONS }, context),
 );

@@ -1,13 +1,13 @@
 /** Defines the route that sends a message to a task. */
 
 import { hasCode } from "../../client/context/operation-context.ts";
-import { hasMessage, readStep } from "../../client/work/operations.ts";
+import { hasMessage, readStep, readVersion } from "../../client/work/operations.ts";
 import type { TaskReference } from "../../index.ts";
 import { nested, required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { typeToWrite } from "../encryption.ts";
 import { type Action, action, type Guard } from "../route.ts";
-import { AS_OF, type AsOf, isSameTask, readTask } from "./as-shown.ts";
+import { AS_OF, type AsOf, isSameTask } from "./as-shown.ts";
 import { type OpenReceive, parseValue, TASK } from "./task-steps.ts";
 
 interface Message extends TaskReference, AsOf {
@@ -31,7 +31,8 @@ const isStillAwaited: Guard<Message> = async (message, context) => {
   if (step?.state === "waiting" && step.startedAt === wait.startedAt) return undefined;
   const isRepetition = await hasMessage(message, messageId, context);
   // A finished task refuses a new message itself.
-  if (isRepetition || (await readTask(message, context)).record.state !== "open") return undefined;
+  if (isRepetition || ["done", "failed", "cancelled"].includes((await readVersion(message, context)).state))
+    return undefined;
   return `the wait of task "${id}" for "${name}" has ended since it was shown`;
 };
 

@@ -6,6 +6,7 @@ import { encrypted, encryptionReport } from "../../../src/encryption/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { openSchema, WAIT } from "./inbox-fixture.ts";
+import { traffic } from "./routing-support.ts";
 
 const state = ["blocked", "waiting", "done", "failed", "cancelled"];
 const labels = { tenant: "é/1", customer: "ann" };
@@ -50,6 +51,42 @@ describe("labels on PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, 
     ]);
     const sql = `SELECT encode(key, 'escape') FROM ${schema}.kv WHERE encode(key || ' ' || value, 'escape') ~ '[/"]ann\\M'`;
     assert.deepEqual((await pool.query(sql)).rows, []);
+  });
+
+  test("a cancellation and each removal find what a transaction has just committed", async (t) => {
+    const { q, transact } = await openSchema(t, server.connectionString);
+    const type = q.tasks.type("reminder");
+    const tasks = Array.from({ length: 300 }, () => ({ input: null, labels }));
+    for (const [at, change] of [
+      () => q.tasks.cancelAll({ labels }),
+      () => type.cancelAll({ labels }),
+      () => q.tasks.purge({ labels, state: "waiting" }),
+      () => type.purge({ labels, state: "waiting" }),
+    ].entries()) {
+      await transact((tx) => tx.submitAll(type, tasks.slice(at === 0 ? 0 : -2)));
+      assert.equal(await change(), at === 0 ? 300 : 2);
+    }
+    const failing = q.tasks.define("failing", () => Promise.reject(new Error("no")), { attempts: 1 });
+    const worker = failing.start().on("failed", () => undefined);
+    const handle = await failing.submit(null);
+    await assert.rejects(handle.result(WAIT));
+    await worker.drain();
+    const sending = await transact((tx) => tx.send(handle, "m", "ann"));
+    assert.equal(await handle.remove(), true);
+    await assert.rejects(sending.status(), { code: "TASK_UNKNOWN" });
+  });
+
+  test("a cancellation across 300 types makes few calls, and finds each type", async (t) => {
+    const { q } = await openSchema(t, server.connectionString);
+    const names = Array.from({ length: 300 }, (_, n) => `${["t", "t/", "t-", "é"][n % 4]}${n}`);
+    await Promise.all(names.map((name) => q.tasks.type(name).submit(null, { labels: { name } })));
+    await q.kv.put("task/foreign", "");
+    const listed = await Array.fromAsync(q.tasks.list(), ({ type }) => type);
+    assert.deepEqual(listed.sort(), names.toSorted());
+    const { statements } = traffic(t);
+    assert.equal(await q.tasks.cancelAll({ labels: { name: names[7] } }), 1);
+    t.diagnostic(`${statements.length} statements`);
+    assert.ok(statements.length > 5 && statements.length <= 30, `${statements.length} statements`);
   });
 
   test("the tasks of an encrypted type are found without its secret, and the report reads their entries", async (t) => {

@@ -174,6 +174,7 @@ test("a search for unfinished tasks reads no record of a finished one, and finds
   const worker = idle.work(ignore).on("failed", ignore);
   await world.advance(1_000);
   await run(worker.drain());
+  await run(failed.remove());
   assert.equal(await run(idle.retryFailed()), 1);
   let reads = "";
   const txn = store.txn.bind(store);
@@ -271,7 +272,7 @@ test("a listing refuses unset labels, and ignores the other unset fields", async
   for (const filter of [{ labels: undefined }, { labels: null }, Object.create({ labels: undefined })]) {
     for (const call of [...listings, ...counts]) await assert.rejects(run(call(filter)), /labels is (undefined|null)/);
   }
-  for (const filter of [undefined, {}, { labels: ann }, { state: undefined, prefix: undefined }]) {
+  for (const filter of [undefined, {}, { labels: ann }, { state: undefined, prefix: "" }]) {
     for (const list of listings) assert.equal((await run(list(filter))).length, 1);
   }
 });

@@ -89,7 +89,10 @@ scenario(
     const second = await type.submit(1, { id: "b", after: [first] });
     const last = await type.submitAll([1, 2, 3, 4].map((n) => ({ input: 1, id: `a${n}`, after: [second] })));
     for (const task of last) await assert.rejects(task.result(), FAILED);
+    await type.pause();
+    await first.retry();
     await second.retry();
+    await type.resume();
     await assert.rejects(second.result(), FAILED);
     repair();
     assert.equal(await type.retryFailed({ limit: 3 }), 3);

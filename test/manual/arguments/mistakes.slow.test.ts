@@ -96,8 +96,8 @@ test("a bulk change refuses an unset filter field, and a listing or count does n
       await refused(() => type[method](filter), Object.keys(filter)[0]);
   }
   await refused(() => q.queue("a").purge({ state: undefined }), "state is undefined");
-  assert.equal(await run(type.count({ prefix: undefined, state: undefined })), 1);
-  assert.equal((await run(Array.fromAsync(type.list({ prefix: undefined })))).length, 1);
+  assert.equal(await run(type.count({ prefix: "", state: undefined })), 1);
+  assert.equal((await run(Array.fromAsync(type.list({ prefix: "", state: undefined })))).length, 1);
   assert.equal(await run(type.purge({ state: "waiting", signal: undefined, limit: undefined })), 1);
 });
 

@@ -1,4 +1,4 @@
-/** Applies a call of `TaskType` to each type that the user may read. All but `cancelAll` take one type after another. */
+/** Applies a call of `TaskType` to each type that the user may read. A search first asks them together which have candidates. */
 
 import { checkOptions, invalidArgument, type Spec } from "../../../shared/arguments/check.ts";
 import { isContext } from "../../../shared/arguments/context.ts";
@@ -7,11 +7,14 @@ import type { CallOptions, Store } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { readableNames } from "../../kv/list-names.ts";
 import { identifier } from "../../kv/names.ts";
-import { checkFilter, FILTER, type TaskFilter, type TaskScanProgress } from "./admin/listing/filter.ts";
+import { type CancelAllOptions, cancelSelected, checkCancelAll } from "../operations/bulk-cancel.ts";
+import { checkPurge, removeSelected, type TaskPurgeOptions } from "../operations/bulk-remove.ts";
+import { moveInbox } from "../storage/move-inbox.ts";
+import { typesWithCandidates } from "./admin/listing/candidate-types.ts";
+import { checkFilter, FILTER, type Search, type TaskFilter, type TaskScanProgress } from "./admin/listing/filter.ts";
 import { checkCount, LIST, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
-import { type CancelAllOptions, cancelAll, checkCancelAll } from "./bulk-cancel.ts";
-import { checkPurge, type TaskPurgeOptions } from "./bulk-changes.ts";
 import { recipientTypeOf } from "./format/task/sending-task.ts";
+import { removeAllErrorTexts } from "./legacy/error-texts.ts";
 import { checkPause, MAX_DATE_MS } from "./limits/set-limits.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 import type { TaskType } from "./task-type.ts";
@@ -37,10 +40,10 @@ export class AllTypes {
   }
 
   async *list(options: TaskCountOptions | undefined): AsyncGenerator<TaskSummary, void, undefined> {
-    checkFilter("tasks.list", options, LIST, this.#now);
+    const { search } = checkFilter("tasks.list", options, LIST, this.#now);
     const checked = checkOptions("tasks.list", options, LIST);
     using totals = new Totals(this.#store, checked);
-    for await (const name of totals.types()) {
+    for await (const name of this.#search(search, totals)) {
       let listed = 0;
       for await (const task of this.#typeOf(name).list({ ...checked, ...totals.remaining() })) {
         listed++;
@@ -51,9 +54,12 @@ export class AllTypes {
   }
 
   async count(options: TaskCountOptions | undefined): Promise<number> {
-    const { search: _, ...read } = checkCount(options, this.#now);
+    const { search, ...read } = checkCount(options, this.#now);
     const filter = filterOf(options);
-    return await this.#sum(read, (type, own) => type.count({ ...read, ...filter, ...own }));
+    using totals = new Totals(this.#store, read);
+    for await (const name of this.#search(search, totals))
+      totals.add(await this.#typeOf(name).count({ ...read, ...filter, ...totals.remaining() }));
+    return totals.matched;
   }
 
   async cancelAll(options: CancelAllOptions): Promise<number> {
@@ -64,16 +70,17 @@ export class AllTypes {
       );
     }
     using ctx = new OperationContext(this.#store.clock, checked);
-    const types: TaskTypeContext[] = [];
-    for await (const name of readableNames(this.#store, "task", ctx))
-      types.push(this.#typeOf(name).childType.typeContext);
-    return await cancelAll(types, checked, ctx);
+    await moveInbox(this.#store, ctx);
+    return await cancelSelected(await typesWithCandidates(await this.#types(ctx), checked.search, ctx), checked, ctx);
   }
 
   async purge(options: Partial<TaskPurgeOptions>): Promise<number> {
     const checked = checkPurge(options, this.#now);
-    const filter = filterOf(options) as TaskPurgeOptions;
-    return await this.#sum(checked, (type, own) => type.purge({ ...filter, ...own }));
+    using ctx = new OperationContext(this.#store.clock, checked);
+    await moveInbox(this.#store, ctx);
+    const types = await this.#types(ctx);
+    await removeAllErrorTexts(types, ctx);
+    return await removeSelected(await typesWithCandidates(types, checked.search, ctx), checked, ctx);
   }
 
   async pauseKey(key: string, options: PauseKeyOptions | undefined): Promise<string[]> {
@@ -99,10 +106,17 @@ export class AllTypes {
     return names;
   }
 
-  async #sum(scan: Scan, apply: (type: AnyType, own: Scan) => Promise<number>): Promise<number> {
-    using totals = new Totals(this.#store, scan);
-    for await (const name of totals.types()) totals.add(await apply(this.#typeOf(name), totals.remaining()));
-    return totals.matched;
+  async #types(ctx: OperationContext): Promise<TaskTypeContext[]> {
+    const names = readableNames(this.#store, "task", ctx);
+    return await Array.fromAsync(names, (name) => this.#typeOf(name).childType.typeContext);
+  }
+
+  /** Yields the names of the types to search, and ends at the limit. */
+  async *#search(search: Search, totals: Totals): AsyncGenerator<string, void, undefined> {
+    for (const { type } of await typesWithCandidates(await this.#types(totals.ctx), search, totals.ctx)) {
+      if (totals.isAtLimit) return;
+      yield type;
+    }
   }
 
   get #now(): number {
@@ -121,24 +135,18 @@ function filterOf(options: object | undefined): Omit<TaskFilter, "state"> {
 class Totals implements Disposable {
   matched = 0;
   #examined = 0;
-  readonly #store: Store;
   readonly #limit: number;
   readonly #onProgress: Scan["onProgress"];
-  readonly #ctx: OperationContext;
+  readonly ctx: OperationContext;
 
   constructor(store: Store, { limit = Number.POSITIVE_INFINITY, onProgress, ...call }: Scan) {
-    this.#store = store;
     this.#limit = limit;
     this.#onProgress = onProgress;
-    this.#ctx = new OperationContext(store.clock, call);
+    this.ctx = new OperationContext(store.clock, call);
   }
 
-  /** Ends at the limit. */
-  async *types(): AsyncGenerator<string, void, undefined> {
-    for await (const name of readableNames(this.#store, "task", this.#ctx)) {
-      if (this.matched >= this.#limit) return;
-      yield name;
-    }
+  get isAtLimit(): boolean {
+    return this.matched >= this.#limit;
   }
 
   /** Returns the options for the next type. */
@@ -148,7 +156,7 @@ class Totals implements Disposable {
       this.#examined = before.examined + examined;
       this.#onProgress?.({ examined: this.#examined, matched: before.matched + matched });
     };
-    return { ...this.#ctx.callOptions(), limit: this.#limit - this.matched, onProgress };
+    return { ...this.ctx.callOptions(), limit: this.#limit - this.matched, onProgress };
   }
 
   add(matched: number): void {
@@ -156,6 +164,6 @@ class Totals implements Disposable {
   }
 
   [Symbol.dispose](): void {
-    this.#ctx[Symbol.dispose]();
+    this.ctx[Symbol.dispose]();
   }
 }

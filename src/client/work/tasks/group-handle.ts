@@ -3,9 +3,9 @@ import { checkOptions, invalidArgument } from "../../../shared/arguments/check.t
 import * as is from "../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
+import { type RetryFailedOptions, retryFailed } from "../operations/bulk-retry.ts";
 import { listTasks, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
 import { whyAbandoned } from "./admin/repair/abandoned-children.ts";
-import { type RetryFailedOptions, retryFailed } from "./bulk-changes.ts";
 import { refusal } from "./format/advice.ts";
 import { type Group, type GroupCounts, groupNameOf, memberPrefixOf } from "./format/task/group-format.ts";
 import type { TaskReference } from "./format/task/record.ts";

@@ -12,6 +12,10 @@ import type { SessionSource } from "../../session/session.ts";
 import { observeDepth } from "../../telemetry/meter.ts";
 import { BATCH, batchSettings } from "../handlers/batches/options.ts";
 import { type WorkerInfo, workersOf } from "../handlers/worker-registry.ts";
+import { type CancelAllOptions, cancelAllOfType } from "../operations/bulk-cancel.ts";
+import { purgeTasks, removeFailed, type TaskPurgeOptions } from "../operations/bulk-remove.ts";
+import { type RetryFailedOptions, retryFailed } from "../operations/bulk-retry.ts";
+import type { FailedTasksOptions } from "../operations/selection.ts";
 import { Queue } from "../queue/queue.ts";
 import type { QueueServices } from "../queue/queue-state.ts";
 import { readBacklog } from "./admin/listing/backlog.ts";
@@ -25,15 +29,6 @@ import {
   type TaskSummary,
 } from "./admin/listing/list.ts";
 import { pageOfTasks, type TaskPage, type TaskPageOptions } from "./admin/listing/page.ts";
-import { type CancelAllOptions, cancelAllOfType } from "./bulk-cancel.ts";
-import {
-  type FailedTasksOptions,
-  purgeTasks,
-  type RetryFailedOptions,
-  removeFailed,
-  retryFailed,
-  type TaskPurgeOptions,
-} from "./bulk-changes.ts";
 import type { TaskStage, TaskState } from "./format/stage.ts";
 import { type Activity, decodeActivity } from "./format/task/activity.ts";
 import { TaskKeys } from "./format/task/keys.ts";
@@ -390,7 +385,7 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
   }
 
   /**
-   * Retries failed tasks as `TaskHandle.retry` does, dependencies first, and returns their number. It skips children
+   * Retries failed tasks as `TaskHandle.retry` does, dependencies first and each key's in order, and returns their number. It skips children
    * whose parents have moved on; see `includeAbandoned`. Not atomic. Unknown options are rejected.
    */
   retryFailed(options?: RetryFailedOptions): Promise<number> {

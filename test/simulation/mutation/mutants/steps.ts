@@ -2,6 +2,7 @@
 import type { Mutant } from "../mutant.ts";
 
 const tasks = "src/client/work/tasks";
+const BULK_CANCEL = "src/client/work/operations/bulk-cancel.ts";
 const common = { module: "work", engine: "any", profile: "steps" } as const;
 
 export const steps: readonly Mutant[] = [
@@ -353,9 +354,7 @@ export const steps: readonly Mutant[] = [
     description: "A bulk cancellation takes blocked tasks in the order of their IDs, so their dependants run or fail.",
     source: "docs/internals/work.md, bulk operations",
     profile: "scenario bulkCancellation",
-    patches: [
-      { file: `${tasks}/bulk-cancel.ts`, text: "await cancellation.cancelDependants(blocked);", replacement: "" },
-    ],
+    patches: [{ file: BULK_CANCEL, text: "await cancellation.cancelDependants(blocked);", replacement: "" }],
   },
   {
     ...common,
@@ -363,8 +362,6 @@ export const steps: readonly Mutant[] = [
     description: "A bulk cancellation takes one type after another, so a parent sees the end of its child.",
     source: "docs/internals/work.md, bulk operations",
     profile: "scenario bulkCancellation",
-    patches: [
-      { file: `${tasks}/bulk-cancel.ts`, text: '(task.state !== "running" && !isChild(task))', replacement: "true" },
-    ],
+    patches: [{ file: BULK_CANCEL, text: '(task.state !== "running" && !isChild(task))', replacement: "true" }],
   },
 ];

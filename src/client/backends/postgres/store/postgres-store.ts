@@ -55,6 +55,7 @@ import type { Schema } from "../sql/schema.ts";
 import { Activity } from "./activity.ts";
 import { checkTxn, DELETION_LIMIT, deletionTooLarge } from "./check-txn.ts";
 import { Copies } from "./copies.ts";
+import { readFirstKeys } from "./first-keys.ts";
 import { FlatWrite } from "./flat-write.ts";
 import { Guards } from "./guards.ts";
 import { hintOf } from "./hints.ts";
@@ -180,6 +181,7 @@ export class PostgresStore implements ObservedStore {
       tryTxn: (request, options) => this.#txn("transaction", request, options, false),
       txnIfLight: (request, options) =>
         this.#writeWithin({ perKey: KEY_WEIGHT, total: STEP_WEIGHT }, "transaction", request, options),
+      firstKeys: (range, nameAt, options) => readFirstKeys(this, range, nameAt, options),
       status: (options) => readStatus(this, options),
       subscribe: (subscriber) => this.#watches.subscribe(subscriber),
     };

@@ -4,7 +4,7 @@ import type { CallOptions, DatabaseStatus } from "../../../connection/store.ts";
 import type { Database, Response, Statement } from "../connection/database.ts";
 
 /** The parts of `PostgresStore` that these functions use. */
-interface Caller {
+export interface Caller {
   readonly database: Database;
   readonly progress: { readonly endpoint: string };
   call(what: string, statement: Statement, values: readonly unknown[], options?: CallOptions): Promise<Response>;

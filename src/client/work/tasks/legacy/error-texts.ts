@@ -1,10 +1,14 @@
 /** Releases up to 0.10 keep copies of steps' errors in a type's activity, where they would outlast their tasks. */
 import type { KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
 import { hasCode, type OperationContext } from "../../../context/operation-context.ts";
+import { readKeys } from "../../../kv/multi-read.ts";
 import { comparison, deleteOp, putOp, rangeRequest } from "../../../kv/requests.ts";
+import { batchesOf } from "../../storage/bulk.ts";
 import { decodeActivity } from "../format/task/activity.ts";
 import { encodeJson } from "../format/task/record.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
+
+const TYPES_PER_READ = 64;
 
 /** Call it with each removal of tasks. */
 export async function removeErrorTexts({ store, keys }: TaskTypeContext, ctx: OperationContext): Promise<void> {
@@ -21,6 +25,22 @@ export async function removeErrorTexts({ store, keys }: TaskTypeContext, ctx: Op
       throw error;
     });
     if (isWritten) return;
+  }
+}
+
+/** Like `removeErrorTexts` for each type, with few reads. */
+export async function removeAllErrorTexts(types: readonly TaskTypeContext[], ctx: OperationContext): Promise<void> {
+  for (const batch of batchesOf(types, TYPES_PER_READ)) {
+    const [{ store }] = batch as [TaskTypeContext];
+    const found = await readKeys(
+      store,
+      batch.map(({ keys }) => keys.activity),
+      ctx,
+    );
+    for (const typeContext of batch) {
+      const kv = found.get(typeContext.keys.activity);
+      if (kv !== undefined && hasErrorText(kv)) await removeErrorTexts(typeContext, ctx);
+    }
   }
 }
 

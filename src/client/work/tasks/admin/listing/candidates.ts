@@ -9,7 +9,7 @@
  * A record never moves, but a message can move into a range that was already read. So the messages are read at one
  * revision. If that is compacted meanwhile, the scan returns to the records.
  *
- * A search by labels reads only their index.
+ * A search by labels reads only one index.
  *
  * Failed and cancelled tasks have an index, which lacks those that the first release finished. So the records between its
  * entries are read too, unless the store confirms that none of them is in that state.
@@ -111,7 +111,7 @@ export async function* candidates(typeContext: TaskTypeContext, search: Search, 
 
   const labelled = await labelSource(typeContext, search, nextRead);
   if (labelled !== undefined) {
-    for await (const page of scanRange(store, labelled.range, { keysOnly: true }, nextRead)) {
+    for await (const page of scanRange(store, labelled.range, { keysOnly: labelled.keysOnly }, nextRead)) {
       startRevision ??= page.revision;
       const listed = await Promise.all(createdBy(page.kvs, startRevision).map(async (kv) => await labelled.taskOf(kv)));
       yield listed.filter((task) => task !== null);

@@ -160,9 +160,16 @@ export function checkFilter<Options extends Filter>(
     checkValues(call, options, spec, "", now);
     if (typeof options.step === "object") checkValues(call, options.step, STEP, "step.", now);
   }
-  // Even a listing refuses this, because it would show the tasks of every tenant.
-  if (labels === undefined && typeof options === "object" && options !== null && "labels" in options) {
-    throw badValue(options.labels, call, "labels", "give a value, or leave the option out");
+  // Even a listing refuses these, because it would show the tasks of every tenant.
+  for (const [name, value] of Object.entries({ labels, key, prefix })) {
+    if (
+      value === undefined &&
+      typeof options === "object" &&
+      options !== null &&
+      !isContext(options) &&
+      name in options
+    )
+      throw badValue(Reflect.get(options, name), call, name, "give a value, or leave the option out");
   }
   const given: readonly TaskState[] | undefined = typeof state === "string" ? [state] : state;
   if (stage !== undefined && given?.includes(STATE_OF[stage]) === false) {

@@ -104,7 +104,7 @@ function withoutUnset(options: TaskCountOptions | undefined): TaskCountOptions |
   const { prefix, state, stage, ...others } = options;
   return {
     ...others,
-    ...((prefix ?? "") !== "" && { prefix }),
+    ...("prefix" in options && prefix !== "" && { prefix: prefix as string }),
     ...(state !== undefined && state !== null && { state }),
     ...(stage !== undefined && stage !== null && { stage }),
   };

@@ -67,8 +67,12 @@ export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPa
   using ctx = new OperationContext(typeContext.store.clock, call);
   const examined: string[] = [];
   const lastKey = `${typeContext.layout.prefix}${cursor ?? ""}`;
+  // A blocked task's place in time differs between the indexes, and each page can choose another.
+  const indexed =
+    order === "newest" && search.stage === "blockedByDependencies" ? { ...search, stage: undefined } : search;
+  const labelled = await labelSource(typeContext, indexed, () => ctx.callOptions(), lastKey);
   const query: PageQuery = {
-    labelled: await labelSource(typeContext, search, () => ctx.callOptions(), lastKey),
+    labelled: labelled && order === "newest" ? { ...labelled, keysOnly: true } : labelled,
     selection: selectionOf(search),
     idPrefix: encodeURIComponent(search.prefix),
     limit,

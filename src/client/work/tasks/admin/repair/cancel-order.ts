@@ -18,7 +18,12 @@ const RECORDS_PER_READ = 64;
 const CONCURRENT_READS = 8;
 
 /** Tasks that can be cancelled in any order, once the earlier rounds are. */
-export type Round = readonly TaskReference[];
+export type Round = readonly (TaskReference & { readonly isAncestor?: boolean })[];
+
+/** Identifies a task among those of all types. No name of a type contains two slashes. */
+export function nameOf({ type, id }: TaskReference): string {
+  return `${type}//${id}`;
+}
 
 interface Node {
   readonly task: TaskReference;
@@ -70,11 +75,13 @@ export async function dependantsFirst(
 /**
  * Returns the given tasks and their ancestors. An ancestor counts as old as its oldest given descendant, whose siblings are
  * the most likely to hold the slots that the others wait for.
+ * @param startsWithRoots puts the given tasks without a parent into a round of their own, before all others
  */
 export async function parentsFirst(
   store: Store,
   tasks: readonly TaskReference[],
   ctx: OperationContext,
+  { startsWithRoots = false }: { readonly startsWithRoots?: boolean } = {},
 ): Promise<Round[]> {
   const nodes = await readGraph(store, tasks, PARENTS, ctx);
   const given = new Set(tasks);
@@ -85,23 +92,13 @@ export async function parentsFirst(
       each.createdAt = node.createdAt;
     }
   }
-  return roundsOf(nodes).reverse();
-}
-
-/** Returns the given tasks that have an ancestor of their own type. */
-export async function withAncestorOfType(
-  store: Store,
-  tasks: readonly TaskReference[],
-  ctx: OperationContext,
-): Promise<TaskReference[]> {
-  const hasAncestor = ({ task, links }: Node): boolean => {
-    const ancestors = new Set(links);
-    for (const ancestor of ancestors) for (const parent of ancestor.links) ancestors.add(parent);
-    return [...ancestors].some((ancestor) => ancestor.task.type === task.type);
-  };
-  const given = new Set(tasks);
-  const nodes = await readGraph(store, tasks, PARENTS, ctx);
-  return nodes.filter((node) => given.has(node.task) && hasAncestor(node)).map(({ task }) => task);
+  const isFirst = ({ task, links }: Node): boolean => startsWithRoots && given.has(task) && links.length === 0;
+  const roots = new Set(nodes.filter(isFirst).map(({ task }) => task));
+  const ancestors = new Set(nodes.flatMap(({ links }) => links.map(({ task }) => task)));
+  const rounds = roundsOf(nodes).map((round) => round.filter((task) => !roots.has(task)));
+  return [[...roots], ...rounds.reverse()].map((round) =>
+    round.map((task) => ({ ...task, isAncestor: ancestors.has(task) })),
+  );
 }
 
 async function readGraph(
@@ -113,8 +110,7 @@ async function readGraph(
   const nodes = new Map<string, Node>();
   const unread: Node[] = [];
   const nodeOf = (task: TaskReference): Node => {
-    // No name of a type contains two slashes.
-    const name = `${task.type}//${task.id}`;
+    const name = nameOf(task);
     let node = nodes.get(name);
     if (node === undefined) {
       node = { task, links: [], linkedBy: 0, createdAt: 0 };

@@ -11,6 +11,7 @@ import { taskUnknown } from "../../format/errors.ts";
 import { PATHS, type StepData, stepsIn } from "../../format/steps/step-format.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { wordingOf } from "../changes/client-wording.ts";
+import { announced, refuseIfDependencyFailed } from "./failed-dependencies.ts";
 import { type FailedSteps, type FailedTask, readFailed, readFailedSteps, requireInput } from "./failed-task.ts";
 import { type ParentClaim, reopen, reopenCancelled } from "./reopen.ts";
 import { requireChildren } from "./retried-children.ts";
@@ -44,7 +45,16 @@ export const RETRY: Spec<TaskRetryOptions> = {
   [MISPLACED]: { dryrun: "only rewind() has a dry run; read the steps with status({ details: true })" },
 };
 
-export async function retryTask(
+export function retryTask(
+  typeContext: TaskTypeContext,
+  id: string,
+  options: TaskRetryOptions,
+  parentClaim?: ParentClaim,
+): Promise<boolean> {
+  return announced(typeContext, id, readAndResubmit(typeContext, id, options, parentClaim));
+}
+
+async function readAndResubmit(
   typeContext: TaskTypeContext,
   id: string,
   { from, keepSteps, ...call }: TaskRetryOptions,
@@ -58,7 +68,7 @@ export async function retryTask(
   return await resubmit(typeContext, task, call, ctx, { from, keepSteps }, parentClaim);
 }
 
-/** @throws QuorateError `FAILED_PRECONDITION` if the retry could repeat the finished work of a child, or is ambiguous */
+/** @throws QuorateError `FAILED_PRECONDITION` if the retry could repeat the finished work of a child, is ambiguous, or has a failed dependency */
 export async function resubmit(
   typeContext: TaskTypeContext,
   task: FailedTask,
@@ -79,6 +89,7 @@ export async function resubmit(
       );
     return await reopenCancelled(typeContext, task, data, call, ctx, parentClaim);
   }
+  await refuseIfDependencyFailed(typeContext, task, ctx);
   const { orphans, retried } = await checkedPlan(typeContext, task.id, steps, { from, keepSteps }, ctx);
   const isRetried = await reopen(
     typeContext,

@@ -120,7 +120,7 @@ export const PATHS = {
   mixedUp: "w/mixed-up",
   /** Says that `refusals.ts` has refused a call inside a step. */
   refusedCall: "w/refused-call",
-  /** See `backoff-marker.ts`. */
+  /** See `idle-runs.ts`. */
   idleUntil: "w/idle-until",
   /** How long a timer has waited for a message of `tx.send`; see `delivery-waits.ts`. */
   deliveryWait: "w/delivery-wait",
@@ -206,6 +206,8 @@ export interface Step extends StepIdentity, RetryFields {
   /** How many messages the task had been sent when this receive began. */
   readonly seen?: number | undefined;
   readonly child?: TaskReference | undefined;
+  /** Set on a call without an outcome if the handler awaited it, and no other, when it began; see `idle-runs.ts`. */
+  readonly isOnly?: true | undefined;
   /** Set on a call of `settled()`. It has no child, and its outcome is under its idempotency key. */
   readonly awaitsGroup?: true | undefined;
   /** The number of the cleanup, among those of its name, that this step stands for; see `cleanup-pairs.ts`. */

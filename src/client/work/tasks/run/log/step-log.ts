@@ -262,12 +262,15 @@ export class StepLog {
   }
 
   /** Stores a step through another transaction, which `commit` must fence. Returns false if its comparisons fail. */
-  async writeWith(step: Step, commit: (operations: readonly RequestOp[]) => Promise<boolean>): Promise<boolean> {
+  async writeWith(
+    given: Step | (() => Step),
+    commit: (operations: readonly RequestOp[]) => Promise<boolean>,
+  ): Promise<boolean> {
     const deferred = this.#deferred;
     await this.#enqueue(new Map());
     // Another write has taken the deferred change meanwhile, and must precede this one.
     if (deferred !== this.#deferred) await this.write();
-    const carried = this.#deferred;
+    const [carried, step] = [this.#deferred, typeof given === "function" ? given() : given];
     const values = new Map(carried).set(PATHS.step(step), encodeItem(step));
     const committing = commit(this.operationsOf(values));
     if (carried !== null) this.#carry(carried, committing);

@@ -110,7 +110,7 @@ async function tryStart(parent: Parent, step: Step, submission: Submission): Pro
   const childContext = child.type === submission.type.typeContext.type ? submission.type.typeContext : null;
   const typeContext = childContext ?? parent.typeContext.otherType(child.type);
   const { store, keys } = typeContext;
-  const waiting = { ...step, restoredFrom: undefined };
+  const waiting = { ...step, restoredFrom: undefined, isOnly: undefined };
   if (log.mailboxPaths.has(PATHS.outcome(child.id))) return { step: waiting, ending: null };
   using ctx = new OperationContext(store.clock, { signal: delivery.signal });
   const [record = null] = await readRecords(store, [child], ctx);
@@ -166,7 +166,8 @@ async function submit(
     hasErrorSpace: hasErrorSpace || undefined,
   };
   const inherited = labels({ ...delivery.value.labels, ...options.labels }, "task.call", "labels, with the parent's,");
-  const isWritten = await log.writeWith(step, (success) =>
+  const stored = (): Step => (startsLocally() ? { ...step, isOnly: true } : step);
+  const isWritten = await log.writeWith(stored, (success) =>
     type.submit(input, { ...options, labels: inherited, id: child.id }, origin, {
       compare: [delivery.condition],
       success,

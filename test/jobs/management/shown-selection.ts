@@ -1,0 +1,18 @@
+/** Counts and changes tasks through the dashboard's routes, as its page does. */
+import { changeMatchingTasks, findTasks, orderTasks } from "../../../src/dashboard/routes/task-matches.ts";
+
+/** The batches are cut into pieces of two, so that a small selection depends on their order too. */
+export async function fromDashboard(q, types: readonly string[], operation, filter = {}): Promise<number> {
+  const context = { q, call: { signal: new AbortController().signal, timeoutMs: 60_000 } };
+  const found = [];
+  for (const type of types)
+    for (const task of (await findTasks.run({ ...filter, type }, context)).tasks) found.push({ ...task, type });
+  const stages = found.map(({ type, stage, id }) => ({ type, stage, ids: [id] }));
+  let count = 0;
+  for (const { type, ids } of await orderTasks.run({ operation, stages }, context)) {
+    const tasks = ids.map((id) => found.find((task) => task.type === type && task.id === id));
+    while (tasks.length > 0)
+      count += await changeMatchingTasks.run({ ...filter, type, tasks: tasks.splice(0, 2), operation }, context);
+  }
+  return count;
+}
