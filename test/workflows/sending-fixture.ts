@@ -36,7 +36,9 @@ export function setUp(seed = 1, typeOptions = {}) {
       return null;
     };
     const staging = message.announcedIn({ run: (call) => call(), add });
-    return await run(sendings.joinTransaction(() => staging).submit(message.input, { key: id }));
+    return await run(
+      sendings.joinTransaction(() => staging).submit(message.input, { key: id, labels: message.labels }),
+    );
   };
   /** `onDelivery` runs when a write has stored a message, before the worker gets the response. */
   const startWorker = (onDelivery, handler = collect) => {

@@ -139,7 +139,7 @@ async function deliver(
   task: RunningTask<Progress>,
 ): Promise<TaskMessageSent> {
   if (task.state === "sent") return { duplicate: false };
-  const { key: taskId, submittedAt } = task.info();
+  const { key: taskId, submittedAt, labels } = task.info();
   if (taskId === null || typeof name !== "string" || typeof value !== "string") {
     throw new NonRetryableError("only tx.send() can submit tasks of this type: remove this one");
   }
@@ -151,10 +151,12 @@ async function deliver(
     const reason = await failIfRecipientIsGone(recipient, sending, { id: task.id, recipientId: taskId }, ctx);
     if (reason !== null) throw new NonRetryableError(reason);
   }
+  const { [RECIPIENT_LABEL]: _recipient, ...given } = labels;
   const receipt = {
     key: sending.keys.checkpoint(task.id),
     value: SENT,
     sentAt: submittedAt,
+    labels: Object.keys(given).length === 0 ? undefined : given,
     condition: (attemptOf(task) as Attempt<Progress>).delivery.claim.condition,
   };
   const options = { id: id ?? task.id, signal: task.signal, timeoutMs: SEND_TIMEOUT_MS };

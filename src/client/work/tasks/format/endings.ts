@@ -187,7 +187,7 @@ export function unreadable(
 }
 
 /** Returns the part of a history that is kept. Calls `putChunk` for each part of a large input that is. */
-function retained(
+export function retained(
   history: History,
   isFailed: boolean,
   messageId: ByteString,

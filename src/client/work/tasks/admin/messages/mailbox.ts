@@ -40,6 +40,7 @@ import {
   valueOf,
 } from "../../format/steps/step-format.ts";
 import { decodeRecord, isOpenAt } from "../../format/task/format.ts";
+import type { TaskLabels } from "../../format/task/labels.ts";
 import { encodeJson } from "../../format/task/record.ts";
 import { SUBMIT, type SubmitOptions } from "../../store/options/options.ts";
 import { rejectUnique } from "../../store/options/unique-options.ts";
@@ -95,6 +96,7 @@ interface Receipt {
   readonly condition: Compare;
   /** When `tx.send` was called, in Unix milliseconds. */
   readonly sentAt: number;
+  readonly labels: TaskLabels | undefined;
 }
 
 /** Runs a function again if the task was unknown because it was still in the store's inbox. */
@@ -341,7 +343,9 @@ function messageOps(
   totals: Totals,
 ): RequestOp[] {
   const [root, number] = [keys.steps(taskId), totals.messages - 1];
-  const sent = receipt ? { sentAt: receipt.sentAt, viaSql: true as const } : { sentAt: store.clock.wallClock() };
+  const sent = receipt
+    ? { sentAt: receipt.sentAt, viaSql: true as const, labels: receipt.labels }
+    : { sentAt: store.clock.wallClock() };
   return [
     putOp(root + PATHS.message(name, number), encodeItem({ id, ...sent, value })),
     putOp(root + PATHS.messageId(id), String(number)),

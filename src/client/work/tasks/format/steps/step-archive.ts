@@ -9,10 +9,19 @@ import { hex } from "../../../../kv/ordered-ids.ts";
 import { comparison, deleteOp, deletePrefixOp, prefixEnd, putOp } from "../../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../../storage/chunks.ts";
 import type { TaskKeys } from "../task/keys.ts";
+import type { TaskLabels } from "../task/labels.ts";
 import { LOG_PREFIX } from "../task/log-format.ts";
 import { encodeJson } from "../task/record.ts";
 import { isOutput } from "./output-format.ts";
-import { PATHS, type PendingMessage, type StepData, stepsIn } from "./step-format.ts";
+import {
+  decodeItem,
+  type Message,
+  PATHS,
+  type PendingMessage,
+  pendingIn,
+  type StepData,
+  stepsIn,
+} from "./step-format.ts";
 
 /** An archive up to this size is written together with the final record. */
 const MAX_INLINE_BYTES = 32 << 10;
@@ -31,11 +40,22 @@ export interface LateMessages {
   readonly messages: readonly PendingMessage[];
 }
 
+/** A message of `tx.send`; see `../failed-delivery.ts`. */
+export interface UnreceivedMessage extends Message {
+  readonly name: string;
+  /** Its position in the mailbox. */
+  readonly number: number;
+  /** Those that `tx.send` was given. */
+  readonly labels?: TaskLabels | undefined;
+}
+
 export interface ArchiveWrites {
   /** For `History.stepBytes`. */
   readonly stepBytes: number | undefined;
   /** Whether a failed task has finished a step, or submitted a child or members. */
   readonly hasWorked?: boolean;
+  /** The messages of a done task that must become failed deliveries before `commit`. */
+  readonly unreceived?: readonly UnreceivedMessage[];
   /** Must be written before `commit`, each in its own request. */
   readonly chunks: readonly RequestOp[];
   readonly commit: readonly RequestOp[];
@@ -45,6 +65,7 @@ export interface ArchiveWrites {
 
 export interface ArchiveOptions {
   readonly isFailed: boolean;
+  readonly isDone?: boolean;
   readonly lease: LeaseId;
   /** Whether the task may have notices, and keys that `data` lacks. */
   readonly mayHaveNotices: boolean;
@@ -56,12 +77,15 @@ export function archiveWrites(
   keys: TaskKeys,
   id: string,
   data: StepData,
-  { isFailed, lease, mayHaveNotices, discardsIf }: ArchiveOptions,
+  { isFailed, isDone = false, lease, mayHaveNotices, discardsIf }: ArchiveOptions,
 ): Omit<ArchiveWrites, "unchanged"> {
+  const unreceived = isDone ? unreceivedIn(data) : [];
+  // Without its ID, a retry of the failed delivery is not taken for a duplicate.
+  const omitted = new Set([PATHS.failing, ...unreceived.map((message) => PATHS.messageId(message.id))]);
   let packed = "";
   for (const [path, stored] of data) {
     const value = isFailed ? stored : abridged(path, stored);
-    if (value !== null && path !== PATHS.failing) packed += packItem(path, value);
+    if (value !== null && !omitted.has(path)) packed += packItem(path, value);
   }
   const prefix = archiveChunks(keys, id, packed.length);
   const puts: RequestOp[] = [];
@@ -82,9 +106,23 @@ export function archiveWrites(
   return {
     stepBytes: packed.length === 0 ? undefined : packed.length,
     hasWorked: isFailed && hasWorked(data),
+    unreceived,
     chunks: isInline ? [] : puts,
     commit: isInline ? [...puts, ...deletions] : deletions,
   };
+}
+
+/** Leaves out damaged messages, which must not keep their task from finishing. */
+function unreceivedIn(data: StepData): UnreceivedMessage[] {
+  const messages: UnreceivedMessage[] = [];
+  for (const [path, stored] of data) {
+    if (!path.startsWith(PATHS.allMessages)) continue;
+    for (const { name } of pendingIn(new Map([[path, stored]]))) {
+      const message = decodeItem<Message>(path, stored);
+      if (message.viaSql === true) messages.push({ ...message, name, number: PATHS.numberOf(path) });
+    }
+  }
+  return messages;
 }
 
 function hasWorked(data: StepData): boolean {

@@ -538,8 +538,9 @@ export class ClaimedTask {
     if (this.#log === null && this.#hasSteps) return this.#loadSteps().then(() => this.finish(record, options));
     const { delivery } = this;
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
-    // A task without steps may have been sent messages, which a retry needs.
-    const log = record.state === "failed" || hasNotices ? this.#stepLog : this.#log;
+    // A task without steps may have been sent messages, which a retry or a failed delivery needs.
+    const needsMailbox = record.state === "failed" || this.#typeContext.state.hasSendingMarker === true;
+    const log = needsMailbox || hasNotices ? this.#stepLog : this.#log;
     this.journal.history.finishedAt = this.#typeContext.store.clock.wallClock();
     if (record.state === "failed" && this.isCancelled) this.journal.history.isCancelled = true;
     const plan = (event: Finishing): Change => this.#changeOf(event);

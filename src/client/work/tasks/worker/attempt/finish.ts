@@ -14,6 +14,7 @@ import type { FinishedRecord, History, Job } from "../../format/task/record.ts";
 import type { StepLog } from "../../run/log/step-log.ts";
 import { warnUnreceived } from "../../store/steps/unreceived.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
+import { failDeliveries } from "./failed-deliveries.ts";
 
 /** Additional writes that are committed with a task's final record. */
 export type FinishOptions = Pick<Finishing, "effects" | "result">;
@@ -42,11 +43,16 @@ export async function finishTask(
   let { parent } = delivery.value;
   let request =
     record.state === "failed" && task.history.isCancelled !== true ? keys.cancellation(delivery.value.id) : null;
+  let failedMessages: Set<number> | undefined;
   for (let hasLostLease = false; ;) {
     try {
       const lease = resultLeases.tryLease(record.state) ?? (await grantLease(task, record));
       const isFailed = record.state === "failed";
-      const archive = log === null ? null : await log.archive({ isFailed, lease, mayHaveNotices: task.hasNotices });
+      const archiving = { isFailed, lease, mayHaveNotices: task.hasNotices, isDone: record.state === "done" };
+      const archive = log === null ? null : await log.archive(archiving);
+      const unreceived = archive?.unreceived?.filter(({ number }) => !failedMessages?.has(number)) ?? [];
+      if (unreceived.length > 0) await failDeliveries(typeContext, delivery, unreceived);
+      for (const { number } of unreceived) (failedMessages ??= new Set()).add(number);
       const { effects, result } = options;
       let change = task.plan({
         type: "finish",
