@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { putRequest, rangeRequest } from "../../src/shared/wire/range-request.ts";
+import { putRequest, rangeRequest } from "../../src/client/kv/requests.ts";
 import { addClient } from "../jobs/program.ts";
 import { setUp } from "./fixture.ts";
 

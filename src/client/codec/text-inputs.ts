@@ -10,8 +10,13 @@ import type { StoredLeaf, StoredOmitted } from "./stored.ts";
  * compile. Generic code is not checked.
  */
 // For a type parameter, the mapped type has no known key, which lets the compiler take the first branch.
+// The test for `unknown` exempts a type that the compiler could not resolve.
 export type NameForInput<In> = {
-  [Key in [InputTextClasses<InputMembers<In>>] extends [never] ? never : "found"]: true;
+  [Key in [InputTextClasses<InputMembers<In>>] extends [never]
+    ? never
+    : [unknown] extends [In]
+      ? never
+      : "found"]: true;
 } extends {
   readonly found?: never;
 }

@@ -25,7 +25,13 @@ const OPTIONS = {
 /** A snippet that is not run may use names, files and packages that its page leaves out, and what they return has no type. */
 const MISSING_CONTEXT = /error TS(2304|2347|2834|7006):|error TS2307: Cannot find module '(?!quorate)/;
 /** For lack of that context, these have other errors with the release's own declarations too. */
-const NEVER_COMPILED = ["docs/jobs/nextjs.md:68", "docs/postgres/hosted.md:63", "docs/start/tutorial.md:101"];
+const NEVER_COMPILED = [
+  "docs/jobs/nextjs.md:68",
+  "docs/postgres/hosted.md:63",
+  "docs/start/tutorial.md:96",
+  "docs/data/codecs.md:45",
+  "docs/operations/scaling.md:91",
+];
 const GLOBALS = `export {}; declare global { const q: import("quorate").Quorate; const endpoints: string; }`;
 
 /** Emits the declarations, which lack what is `@internal`. Returns the `paths` that resolve the package to them. */
