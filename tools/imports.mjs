@@ -1,11 +1,12 @@
 // Reads every file under src/ with dependency-cruiser, and checks its imports against the table in layers.mjs. It must
 // run from tools/, where TypeScript 6 is installed. Without that parser, dependency-cruiser reads nothing or misses
 // type imports, and still reports success.
-import { globSync } from "node:fs";
+import { globSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { cruise } from "dependency-cruiser";
 import {
   ENTRY_POINTS,
+  FRONT_ENDS,
   isTestCode,
   MODULES,
   moduleOf,
@@ -13,10 +14,20 @@ import {
   TASK_LAYERS,
   TEST_PACKAGES,
   THROUGH_PORTS,
+  WORK_ENTRIES,
 } from "./layers.mjs";
 
 const TEST_CODE = "(\\.test\\.ts$|/testing/)";
 const TASKS = "src/client/work/tasks";
+const FRONT_END = `^src/(${FRONT_ENDS.join("|")})/`;
+/** The members through which a public handle reaches a type's keys and formats without an import. */
+const TYPE_INTERNALS = /\b(typeContext|childType)\b/;
+/** Files that do not use the operator layer yet. Add none. */
+const PENDING = [
+  "src/cli/commands/task-erase.ts",
+  "src/dashboard/routes/pauses.ts",
+  "src/dashboard/routes/task-changes.ts",
+];
 const NEST = "node_modules/@nestjs/";
 const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
 
@@ -57,6 +68,10 @@ export async function checkImports(root) {
     if (hasNoLayer) {
       problems.push(`${file}: its folder has no layer; add it to tools/layers.mjs`);
     }
+    if (new RegExp(FRONT_END).test(file) && !isTestCode(file) && !PENDING.includes(file)) {
+      const [name] = TYPE_INTERNALS.exec(readFileSync(join(root, file), "utf8")) ?? [];
+      if (name !== undefined) problems.push(`${file}: it uses ${name}; move that code to src/client/work/operations/`);
+    }
   }
   if (files.length === 0) problems.push(`there are no sources in ${join(root, "src")}`);
   const imports = read.reduce((sum, module) => sum + module.dependencies.length, 0);
@@ -82,6 +97,8 @@ const RULE_DESCRIPTIONS = {
   "client-to-server": "of the shipped client code, only client/api may import the server",
   "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_LAYERS in tools/layers.mjs",
   "queue-folders": "a folder of queue/ may import only from earlier ones; see QUEUE_FOLDERS in tools/layers.mjs",
+  "work-entries": "a front end may import only WORK_ENTRIES of tools/layers.mjs; add its logic to work/operations/",
+  "entry-point-code": "import only types from an entry point, whose code would load the whole library",
   "queue-to-tasks": "queues, topics and their shared files must not import tasks or schedules",
 };
 
@@ -95,6 +112,7 @@ function rules() {
         { path: `^${parent}/`, pathNot: `^${parent}/(${folders.slice(0, at + 1).join("|")})/[^/]+$` },
       ),
     );
+  const workEntries = WORK_ENTRIES.map((file) => `^src/client/work/${file}$`);
   const names = Object.keys(MODULES);
   const pure = names.filter((name) => MODULES[name].pure);
   const layerZero = `^src/(?!(?:${ENTRY_POINTS.join("|").replaceAll(".", "\\.")})$)[^/]+\\.ts$`;
@@ -121,8 +139,13 @@ function rules() {
     forbidden("client-to-server", { path: "^src/client/(?!api/)", pathNot: TEST_CODE }, { path: "^src/server/" }),
     forbidden(
       "queue-to-tasks",
-      { path: "^src/client/work/(?!tasks/|schedules/|operations/)[^/]+/" },
+      { path: "^src/client/work/(?!tasks/|schedules/|operations/)", pathNot: workEntries },
       { path: "^src/client/work/(tasks|schedules)/" },
+    ),
+    forbidden(
+      "work-entries",
+      { path: FRONT_END, pathNot: [TEST_CODE, ...PENDING] },
+      { path: "^src/client/work/", pathNot: workEntries },
     ),
     ...inOrder("task-folders", TASKS, TASK_LAYERS.flat()),
     ...inOrder("queue-folders", "src/client/work/queue", QUEUE_FOLDERS),
@@ -146,7 +169,13 @@ function rules() {
       (other) => other === name || MODULES[other].layer < layer || sameLayer.includes(other),
     );
     const allowed = [`^src/(${importable.join("|")})/`, layerZero];
-    if (MODULES[name].usesEntryPoints) allowed.push(...ENTRY_POINTS.map((file) => `^src/${file}$`));
+    const entryPoints = ENTRY_POINTS.map((file) => `^src/${file}$`);
+    if (MODULES[name].usesEntryPoints) allowed.push(...entryPoints);
+    else if (FRONT_ENDS.includes(name)) {
+      allowed.push(...entryPoints);
+      const code = { path: entryPoints, dependencyTypesNot: ["type-only", "type-import"] };
+      list.push(forbidden("entry-point-code", { path: `^src/${name}/` }, code));
+    }
     list.push(forbidden(`layer ${layer}`, { path: `^src/${name}/` }, { path: "^src/", pathNot: allowed }));
     if (MODULES[name].pure) {
       const from = { path: `^src/${name}/`, pathNot: TEST_CODE };

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { after, test } from "node:test";
 import { checkImports } from "./imports.mjs";
-import { MODULES } from "./layers.mjs";
+import { MODULES, WORK_ENTRIES } from "./layers.mjs";
 
 const tempDirs = [];
 after(() => {
@@ -37,6 +37,8 @@ const CLEAN = {
   "src/simulator/cluster/world.ts": 'import "../../server/replica/replica.ts";',
   "src/client/work/tasks/tasks.ts": "export {};",
   "src/client/work/queue/queue.ts": "export {};",
+  "src/client/work/operations.ts": 'import "./tasks/tasks.ts";',
+  "src/cli/task.ts": 'import "../client/work/operations.ts"; import type { r } from "../index.ts";',
   "src/client/work/tasks/run/scheduler.ts": "export {};",
   "src/client/work/tasks/run/steps/calls.ts": 'import "../scheduler.ts";',
   "src/shared/node/disk.ts": 'import "node:fs";',
@@ -104,7 +106,14 @@ const VIOLATIONS = [
     "layer 3",
   ],
   ["layer 0 importing a module", "src/errors.ts", 'import "./shared/wire/kv.ts";', "layer 0"],
-  ["a module importing the entry point", "src/cli/main.ts", 'import "../index.ts";', "layer 10"],
+  ["a module importing the entry point", "src/monitoring/a.ts", 'import "../index.ts";', "layer 9"],
+  ["the CLI importing the code of the entry point", "src/cli/main.ts", 'import "../index.ts";', "entry-point-code"],
+  ...["cli", "dashboard", "http"].map((frontEnd) => [
+    `${frontEnd} importing a type from inside work/`,
+    `src/${frontEnd}/a.ts`,
+    'import type { T } from "../client/work/tasks/tasks.ts";',
+    "work-entries",
+  ]),
   ["a Node import in a pure module", "src/shared/wire/a.ts", 'import "node:zlib";', "pure-node"],
   ["a Node type in a pure module", "src/shared/wire/a.ts", 'import type { Hash } from "node:crypto";', "pure-node"],
   ["a Node import in layer 0", "src/errors.ts", 'import "node:util";', "pure-node"],
@@ -189,6 +198,14 @@ test("reports a folder of tasks/ without a layer", async () => {
     "src/client/work/tasks/run/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
   ]);
 });
+
+test("reports a front end that reaches a type's keys through a handle", async () => {
+  assert.deepEqual(await problemsWith({ "src/http/a.ts": "export const keysOf = (h) => h.typeContext.keys;" }), [
+    "src/http/a.ts: it uses typeContext; move that code to src/client/work/operations/",
+  ]);
+});
+
+test("work/ has at most five entry files", () => assert.ok(WORK_ENTRIES.length <= 5));
 
 test("reports a tree without sources", async () => {
   const root = mkdtempSync(join(tmpdir(), "quorate-imports-"));

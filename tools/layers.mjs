@@ -70,6 +70,15 @@ export const TASK_LAYERS = [
 /** The folders of `client/work/queue`, in the same order. */
 export const QUEUE_FOLDERS = ["store", "fleet", "claims", "delivery", "eager", "send"];
 
+/**
+ * The modules through which operators act. Of `client/work`, they import only `WORK_ENTRIES`, so that each rule about stored
+ * tasks has one implementation. They take the public types from the package's entry points.
+ */
+export const FRONT_ENDS = ["cli", "dashboard", "http"];
+
+/** The entry files of `client/work`, at most five. */
+export const WORK_ENTRIES = ["operations.ts", "inputs.ts", "display.ts", "hosting.ts", "backup.ts"];
+
 /** The package's entry points, which are above all layers. The other files directly in src/ are layer 0 and pure. */
 export const ENTRY_POINTS = ["index.ts", "core.ts"];
 

@@ -1,5 +1,6 @@
 /** Reads JSON requests, and builds responses with the dashboard's security headers. */
-import { messageIn } from "../client/work/tasks/format/advice.ts";
+
+import { messageIn } from "../client/work/display.ts";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
 import type { Chunks, Reply, ServedRequest } from "../shared/node/http-adapter.ts";
 import { AS_BUTTONS, withoutTimeoutAdvice } from "./advice.ts";

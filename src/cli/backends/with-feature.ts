@@ -1,4 +1,5 @@
 /** Connects a subcommand to whichever backend `--endpoints` names. */
+
 import type {
   CoordinationClient,
   CounterProvider,
@@ -7,7 +8,7 @@ import type {
   WithStatus,
 } from "../../client/coordination/interfaces.ts";
 import type { ServiceDiscovery } from "../../client/discovery/registry/discovery.ts";
-import type { QueueProvider } from "../../client/work/api/interfaces.ts";
+import type { QueueProvider } from "../../core.ts";
 import { searchPeersIn } from "../../shared/node/peer-dependency.ts";
 import { asUsageError, type Connector, createCommandContext, withQuorate } from "../client-options.ts";
 import { backendOf, timeoutOf, unsupportedOn, valueOf } from "../client-settings.ts";

@@ -2,9 +2,10 @@
  * A debounced task can be replaced only while its record has the revision of its marker. A restore therefore writes the
  * two in one transaction if they had the same revision, and otherwise in different ones.
  */
+
+import { debouncedRecordOf } from "../../client/work/backup.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { modRevisionOf, type SavedKey } from "./format.ts";
-import { debouncedRecordOf } from "./key-layouts.ts";
 
 export class DebounceMarkers {
   /** By the key of the task's record, which follows the marker in a backup. */

@@ -13,14 +13,15 @@ import {
   decodeBranch,
   encodeBranch,
 } from "../../client/transactions/store/layout.ts";
+import { countsAttempts } from "../../client/work/backup.ts";
 import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
 import type { SavedKey } from "./format.ts";
 
 /**
  * Whether the key's version is used as a counter: of a latch's count-downs, or of a queue message's delivery attempts.
  */
-export function countsByVersion({ key, value, lease }: SavedKey): boolean {
-  return lease === 0n && (/^latch\/.+\/\/count$/s.test(key) || (value === "" && /^(queue|task)\/.+\/\/a\//s.test(key)));
+export function countsByVersion(saved: SavedKey): boolean {
+  return saved.lease === 0n && (/^latch\/.+\/\/count$/s.test(saved.key) || countsAttempts(saved));
 }
 
 /**
@@ -46,29 +47,6 @@ export function isRegistration({ key, lease }: SavedKey): boolean {
 /** Returns the prefix of the per-writer parts that add to this key, or null if it is not a counter's value. */
 export function counterPartsOf({ key, value }: SavedKey): ByteString | null {
   return isPerWriter(value) && /^counter\/.+\/\/value$/s.test(key) ? `${key}/` : null;
-}
-
-/** Returns the key of the task record that a debounce marker names, or null for any other key. */
-export function debouncedRecordOf({ key, value }: SavedKey): ByteString | null {
-  const prefix = /^(task\/.+\/\/)debounce\/[^/]+(?:\/collect)?$/s.exec(key)?.[1];
-  // The value is a generated ID as a JSON string, and needs no escaping.
-  return prefix === undefined ? null : `${prefix}t/${value.slice(1, -1)}`;
-}
-
-/** Returns the prefix of the task type that a key belongs to, or null. */
-export function taskTypeOf({ key }: SavedKey): ByteString | null {
-  return /^task\/.+?\/\//s.exec(key)?.[0] ?? null;
-}
-
-/**
- * Names the list of finished tasks in which this key's revision is the task's position, or returns null. `keepLatest`
- * orders the records of each state, and listings also order the histories of failed and cancelled tasks.
- */
-export function finishedListOf({ key, value }: SavedKey): ByteString | null {
-  const [, prefix, kind] = /^(task\/.+\/\/(t|n\/failed|n\/cancelled)\/)[^/]+$/s.exec(key) ?? [];
-  if (kind !== "t") return prefix ?? null;
-  const state = /^\{"state":"(done|failed|cancelled)"/.exec(value)?.[1];
-  return state === undefined ? null : `${prefix}${state}`;
 }
 
 export function isFileEntry({ key }: Pick<SavedKey, "key">): boolean {

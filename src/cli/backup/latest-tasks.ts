@@ -2,9 +2,10 @@
  * Holds back the latest finished tasks, so that a restore can write them last and in their saved order. That takes a
  * transaction for each revision, so older tasks are written in the order of their IDs.
  */
+
+import { finishedListOf } from "../../client/work/backup.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { modRevisionOf, type SavedKey } from "./format.ts";
-import { finishedListOf } from "./key-layouts.ts";
 
 const MAX_LIST_KEYS = 1_000;
 const MAX_LIST_BYTES = 16 << 20;

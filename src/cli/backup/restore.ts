@@ -4,6 +4,7 @@ import type { Store } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { TransferSize } from "../../client/drivers/transfer-size.ts";
 import { deleteOp, deletePrefixOp, isAbsent, putOp, putRequest, rangeRequest } from "../../client/kv/requests.ts";
+import { taskTypeOf } from "../../client/work/backup.ts";
 import type { Clock } from "../../environment.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { LeaseId, RequestOp } from "../../shared/wire/kv.ts";
@@ -16,7 +17,6 @@ import {
   isBlockIdCounter,
   isRegistration,
   leasesOf,
-  taskTypeOf,
   valueWithLeases,
   waitQueueOf,
 } from "./key-layouts.ts";

@@ -1,10 +1,9 @@
 /** Runs a command on one task, on the IDs on standard input, or on the tasks that match a filter. */
+
 import type { Command } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { wordingOf } from "../../client/work/tasks/admin/changes/client-wording.ts";
-import { reworded } from "../../client/work/tasks/format/advice.ts";
-import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import type { TaskType } from "../../client/work/tasks/task-type.ts";
+import { inWordingOf } from "../../client/work/display.ts";
+import type { TaskHandle, TaskType } from "../../core.ts";
 import type { LibraryContext } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";
@@ -115,7 +114,7 @@ export async function forEachTask(
       await terminal.drained?.();
     } else if (concernsOneTask(result.reason)) {
       counts.set("with an error", ++errors);
-      terminal.err(`${jsonText(id)}: ${oneLine(reworded(wordingOf(q.store.clock), result.reason))}\n`);
+      terminal.err(`${jsonText(id)}: ${oneLine(inWordingOf(q, result.reason))}\n`);
     } else throw result.reason;
   };
 

@@ -1,8 +1,8 @@
 /** Opens a queue and formats its messages, for the `quorate queue` subcommands. */
+
 import type { Command } from "commander";
 import { bytes } from "../../client/kv/codec.ts";
-import type { MessageQueue } from "../../client/work/api/interfaces.ts";
-import type { QueueOptions } from "../../client/work/queue/queue.ts";
+import type { MessageQueue, QueueOptions } from "../../core.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import { rejectOnBackends } from "../backends/settings.ts";
 import { withFeature } from "../backends/with-feature.ts";

@@ -1,10 +1,7 @@
 /** Implements the `quorate queue` subcommands, which send, receive, count and purge messages. */
 
 import type { Command } from "commander";
-import type { QueueMessage, SentMessage } from "../../client/work/api/interfaces.ts";
-import type { Delivery } from "../../client/work/queue/delivery/delivery.ts";
-import type { Sent } from "../../client/work/queue/send/sender.ts";
-import type { QueuePurgeOptions } from "../../client/work/queue/store/purge.ts";
+import type { Delivery, QueueMessage, QueuePurgeOptions, Sent, SentMessage } from "../../core.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { warnIgnored } from "../argument-checks.ts";
 import { backendsHelp } from "../backends/table.ts";

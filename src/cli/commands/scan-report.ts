@@ -1,4 +1,4 @@
-import type { TaskScanProgress } from "../../client/work/tasks/admin/listing/filter.ts";
+import type { TaskScanProgress } from "../../core.ts";
 import { onInterruption } from "../backup/interruption.ts";
 import { ProgressLine } from "../format/progress-line.ts";
 import type { Terminal } from "../terminal.ts";

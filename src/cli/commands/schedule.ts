@@ -2,10 +2,9 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
-import { DEFAULT_PRIORITY } from "../../client/work/queue/store/send-options.ts";
-import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../client/work/schedules/schedules.ts";
-import { isPaused, isTaskKey, submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
-import { readable } from "../../client/work/tasks/readable.ts";
+import { DEFAULT_PRIORITY, describeSchedule, readable } from "../../client/work/display.ts";
+import { isTaskKey } from "../../client/work/inputs.ts";
+import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
@@ -160,7 +159,7 @@ function formatNextRun(next: number | null): string {
 /** An ISO date with the offset of the schedule's time zone. */
 function describeNextRun(schedule: Schedule): string {
   const { next } = schedule;
-  if (isPaused(schedule)) return "paused";
+  if (describeSchedule(schedule).paused) return "paused";
   if (next === null || schedule.cron === undefined) return formatNextRun(next);
   const [, offset, sign, hours, minutes] = /GMT(([+-])(\d\d):(\d\d))$/.exec(zonedText(next, schedule.timeZone)) ?? [];
   const offsetMs = (Number(`${sign}${hours}`) * 60 + Number(`${sign}${minutes}`)) * 60_000;
@@ -186,7 +185,7 @@ function addList(schedule: Command, terminal: Terminal): void {
   addClientOptions(command).action(() =>
     withQuorate(terminal, command, {}, async ({ q, print }) => {
       const schedules = await q.schedules.list();
-      const rows = schedules.map((entry) => [...rowOf(entry), labelsText(submitOptionsOf(entry).labels)]);
+      const rows = schedules.map((entry) => [...rowOf(entry), labelsText(describeSchedule(entry).labels)]);
       print({
         // Scripts may read the input as the rest of the line, so the later columns appear only if they are used.
         plain: () =>
@@ -206,7 +205,7 @@ function addList(schedule: Command, terminal: Terminal): void {
 }
 
 function hasTaskOptions(schedule: Schedule): boolean {
-  const { key, priority } = submitOptionsOf(schedule);
+  const { key, priority } = describeSchedule(schedule);
   return schedule.overlap === "skip" || (key ?? priority) !== undefined;
 }
 
@@ -222,7 +221,7 @@ function describeBounds({ bounds }: Schedule): string {
 
 function rowOf(schedule: Schedule): string[] {
   const { name, task, missed = "once", input, overlap, ...when } = schedule;
-  const { key = "", priority = DEFAULT_PRIORITY } = submitOptionsOf(schedule);
+  const { key = "", priority = DEFAULT_PRIORITY } = describeSchedule(schedule);
   const text =
     when.cron === undefined ? `every ${formatDuration(when.everyMs)}` : `${when.cron} ${when.timeZone ?? "UTC"}`;
   return [

@@ -1,10 +1,10 @@
 /** Words advice as commands that can be pasted into a shell. They reach the same store and tasks, and show no secret. */
+
 import { randomUUID } from "node:crypto";
 import type { Command } from "commander";
 import { redactUrl } from "../../client/connection/redact-url.ts";
-import { setWording } from "../../client/work/tasks/admin/changes/client-wording.ts";
-import type { TaskGroupStatus } from "../../client/work/tasks/admin/listing/timeline.ts";
-import { type Remedy, reworded, type Wording } from "../../client/work/tasks/format/advice.ts";
+import { type Remedy, type Wording, withWording } from "../../client/work/display.ts";
+import type { TaskGroupStatus } from "../../core.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { type LibraryContext, withQuorate } from "../client-options.ts";
 import { givenClientFlags } from "../client-settings.ts";
@@ -30,14 +30,7 @@ export function withTaskAdvice<T>(
       return commandLine(command, subcommand, [remedy.type ?? command.processedArgs[0], remedy.id], flags);
     },
   };
-  return withQuorate(terminal, command, {}, async (context) => {
-    setWording(context.q.store.clock, say);
-    try {
-      return await run(context);
-    } catch (error) {
-      throw reworded(say, error);
-    }
-  });
+  return withQuorate(terminal, command, {}, (context) => withWording(context.q, say, () => run(context)));
 }
 
 /** Returns the rewind of exactly the tasks that this `task retry --all` selects. */

@@ -1,9 +1,6 @@
 /** Formats a task's details, steps and errors for a terminal. */
 
-import type { TaskDetails, TaskHolder } from "../../client/work/tasks/admin/listing/status.ts";
-import type { TaskRewind, TaskStep } from "../../client/work/tasks/admin/listing/timeline.ts";
-import type { TaskWait } from "../../client/work/tasks/format/task/record.ts";
-import type { TaskError } from "../../client/work/tasks/format/task/task-error.ts";
+import type { TaskDetails, TaskError, TaskHolder, TaskRewind, TaskStep, TaskWait } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { labelsText } from "./task-labels.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";

@@ -1,7 +1,9 @@
 /** The flags that select tasks. Listing, counting and every bulk command share them. */
+
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { TaskFilter } from "../../client/work/tasks/admin/listing/filter.ts";
-import { STATE_OF, type TaskStage, type TaskState } from "../../client/work/tasks/format/stage.ts";
+import type { TaskFilter } from "../../client/work/inputs.ts";
+import { stagesOf } from "../../client/work/inputs.ts";
+import type { TaskState } from "../../core.ts";
 import { parseDuration } from "../../shared/arguments/duration.ts";
 import { usageError } from "../failure.ts";
 import { parseZonedTime, wholeNumber } from "../parse-arguments.ts";
@@ -51,7 +53,7 @@ function timeOption(name: string, description: string): Option {
  * @param stateOption absent if the command handles only one stage
  */
 export function addFilter(command: Command, states: readonly TaskState[], stateOption?: Option): Command {
-  const stages = Object.keys(STATE_OF).filter((stage) => states.includes(STATE_OF[stage as TaskStage]));
+  const stages = stagesOf(states);
   const hasFinished = states.some((state) => !UNFINISHED.includes(state));
   const options = [
     stateOption,

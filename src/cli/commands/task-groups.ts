@@ -1,6 +1,7 @@
 /** Formats the groups of a task for a terminal. */
+
 import type { Command } from "commander";
-import type { TaskGroupStatus } from "../../client/work/tasks/admin/listing/timeline.ts";
+import type { TaskGroupStatus } from "../../core.ts";
 import { progressText } from "../format/progress-line.ts";
 import { listOfFailed } from "./task-advice.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";

@@ -1,7 +1,8 @@
 /** Implements `quorate task limits`, which shows and changes the limits of one key. */
+
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { Rate } from "../../client/work/tasks/limits/rate-window.ts";
-import { MAX_DATE_MS } from "../../client/work/tasks/limits/set-limits.ts";
+import { lastsUntilResumed } from "../../client/work/display.ts";
+import type { KeyOverride } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { table } from "../format/table.ts";
@@ -10,6 +11,8 @@ import type { Terminal } from "../terminal.ts";
 import { setHelp } from "./help.ts";
 import { addAllowUnknown, requireKnown } from "./known-name.ts";
 import { escapeText, longDuration, tabSeparated, withoutUndefined } from "./work-arguments.ts";
+
+type Rate = NonNullable<KeyOverride["rate"]>;
 
 interface LimitFlags {
   readonly concurrency?: number | "default";
@@ -39,7 +42,7 @@ function parseTime(text: string): number {
 
 function pauseText(until: number | null): string {
   if (until === null) return "not paused";
-  return until === MAX_DATE_MS ? "until resumed" : new Date(until).toISOString();
+  return lastsUntilResumed(until) ? "until resumed" : new Date(until).toISOString();
 }
 
 export function addLimits(task: Command, terminal: Terminal): void {

@@ -1,7 +1,8 @@
 /** Implements `quorate task submit --lines`. */
+
 import type { Command } from "commander";
 import { identifier } from "../../client/kv/names.ts";
-import type { SubmitOptions, TaskSubmission } from "../../client/work/tasks/store/options/options.ts";
+import type { SubmitOptions, TaskSubmission } from "../../core.ts";
 import { withQuorate } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";

@@ -1,9 +1,8 @@
 /** Implements `quorate task list` and `quorate task count`. */
 
 import { type Command, Option } from "commander";
-import type { TaskStages } from "../../client/work/tasks/admin/listing/counts.ts";
-import type { TaskSummary } from "../../client/work/tasks/admin/listing/list.ts";
-import { readable } from "../../client/work/tasks/readable.ts";
+import { readable } from "../../client/work/display.ts";
+import type { TaskStages, TaskSummary } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";
 import type { Json } from "../format/json.ts";

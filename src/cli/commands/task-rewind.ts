@@ -1,9 +1,8 @@
 /** Implements `quorate task rewind` and `quorate task wake`, which make unfinished workflows run the deployed code. */
+
 import { type Command, Option } from "commander";
-import type { TaskRewindOptions } from "../../client/work/tasks/admin/repair/rewind.ts";
-import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import { readable } from "../../client/work/tasks/readable.ts";
-import type { TaskType } from "../../client/work/tasks/task-type.ts";
+import { readable } from "../../client/work/display.ts";
+import type { TaskHandle, TaskRewindOptions, TaskType } from "../../core.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { addClientOptions } from "../client-options.ts";
 import { usageError } from "../failure.ts";

@@ -1,9 +1,9 @@
 /** Implements `quorate task step`, which prints whole step results. */
+
 import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { StepKind } from "../../client/work/tasks/format/task/record.ts";
-import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import { readable } from "../../client/work/tasks/readable.ts";
+import { readable } from "../../client/work/display.ts";
+import type { StepKind, TaskHandle } from "../../core.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { addClientOptions } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";

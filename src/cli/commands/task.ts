@@ -1,11 +1,9 @@
 /** Implements the `quorate task` subcommands, which submit, inspect and manage background tasks. */
 
 import { type Command, Option } from "commander";
-import type { TaskDetails, TaskHolder, TaskStatus } from "../../client/work/tasks/admin/listing/status.ts";
-import { readGroupStatuses, type TaskTimeline } from "../../client/work/tasks/admin/listing/timeline.ts";
-import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import { readable, withoutUnreadable } from "../../client/work/tasks/readable.ts";
-import type { SubmitOptions } from "../../client/work/tasks/store/options/options.ts";
+import { readable, withoutUnreadable } from "../../client/work/display.ts";
+import { readGroupStatuses } from "../../client/work/operations.ts";
+import type { SubmitOptions, TaskDetails, TaskHandle, TaskHolder, TaskStatus, TaskTimeline } from "../../core.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { warnIgnored } from "../argument-checks.ts";

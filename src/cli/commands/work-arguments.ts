@@ -1,9 +1,9 @@
 /** Argument parsers and output helpers shared by the `queue`, `task` and `schedule` subcommands. */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { type DebounceOptions, debounceOptions } from "../../client/work/storage/debounce.ts";
-import { readable } from "../../client/work/tasks/readable.ts";
-import { type UniqueOptions, uniqueOptions } from "../../client/work/tasks/store/options/unique-options.ts";
+import { readable } from "../../client/work/display.ts";
+import { debounceOptions, uniqueOptions } from "../../client/work/inputs.ts";
+import type { DebounceOptions, UniqueOptions } from "../../core.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { usageError } from "../failure.ts";

@@ -1,15 +1,11 @@
 /** Replays histories against a worker's module. The module gets a client that cannot write, and no worker is started. */
+
 import type { Command } from "commander";
 import { Quorate } from "../../client/api/quorate.ts";
 import type { TaskModule } from "../../client/api/worker-module.ts";
 import type { Store } from "../../client/connection/store.ts";
-import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import { TaskDefinition } from "../../client/work/tasks/tasks.ts";
-import { idsWithSteps } from "../../client/work/tasks/worker/replay/export-history.ts";
-import type { TaskHistory } from "../../client/work/tasks/worker/replay/history-format.ts";
-import { ReadOnlyStore } from "../../client/work/tasks/worker/replay/read-only-store.ts";
-import { replayHistory } from "../../client/work/tasks/worker/replay/replay-history.ts";
-import type { Workflow } from "../../client/work/tasks/worker/replay/replayed-task.ts";
+import { hasCode } from "../../client/context/operation-context.ts";
+import { ReadOnlyStore, Replayer, type TaskHistory, tasksWithSteps } from "../../client/work/hosting.ts";
 import { clientClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { asUsageError, createCommandContext, withQuorate } from "../client-options.ts";
@@ -32,12 +28,12 @@ const EXIT_INCONCLUSIVE = 4;
 const PROGRESS_MS = { live: 200, logged: 5_000 };
 
 interface Candidate {
-  readonly workflow: Workflow;
+  readonly workflow: Replayer;
   readonly id: string;
   readonly read: () => TaskHistory | Promise<TaskHistory>;
 }
 
-type Workflows = ReadonlyMap<string, Workflow>;
+type Workflows = ReadonlyMap<string, Replayer>;
 
 export class DeployCheck {
   readonly #terminal: Terminal;
@@ -117,12 +113,10 @@ export class DeployCheck {
         );
       },
     );
-    const workflows = new Map<string, Workflow>();
-    for (const { name, type, isBatch } of defineTypes(q, handlers, file)) {
-      const workflow = TaskDefinition.workflowOf(type);
-      // A batch handler has no steps, so it skips any that are stored, and calling it would do its work.
-      if (workflow && this.#isSelected(name))
-        workflows.set(name, isBatch ? { ...workflow, handler: () => undefined } : workflow);
+    const workflows = new Map<string, Replayer>();
+    for (const defined of defineTypes(q, handlers, file)) {
+      const workflow = Replayer.of(defined);
+      if (workflow && this.#isSelected(defined.name)) workflows.set(defined.name, workflow);
     }
     if (workflows.size === 0)
       throw usageError(
@@ -149,8 +143,7 @@ export class DeployCheck {
   }
 
   async #inCluster(workflows: Workflows, q: Quorate): Promise<Candidate[]> {
-    using ctx = new OperationContext(q.store.clock, {});
-    const idsOf = (type: string): AsyncGenerator<string> => idsWithSteps(q.tasks.type(type).childType.typeContext, ctx);
+    const idsOf = (type: string): AsyncGenerator<string> => tasksWithSteps(q.tasks.type(type));
     const candidates: Candidate[] = [];
     for (const [type, workflow] of workflows) {
       const { blocked, waiting, running } = await q.tasks.type(type).length();
@@ -176,10 +169,10 @@ export class DeployCheck {
   }
 
   async #replay({ workflow, id, read }: Candidate, guard: ProcessGuard): Promise<void> {
-    const { type } = workflow.typeContext;
+    const { type } = workflow;
     const settings = { timeoutMs: this.#flags.timeout, onResume: () => guard.onResume(type, id) };
     try {
-      this.#groups.add(await replayHistory(workflow, await read(), settings));
+      this.#groups.add(await workflow.replay(await read(), settings));
     } catch (error) {
       // The task has ended since it was listed.
       if (hasCode(error, "TASK_UNKNOWN", "TASK_FINISHED")) return;

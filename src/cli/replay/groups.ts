@@ -1,5 +1,6 @@
 /** Groups replays by their first difference, and formats the groups. */
-import type { ReplayedStep, ReplayReport } from "../../client/work/tasks/worker/replay/report.ts";
+
+import type { ReplayedStep, ReplayReport } from "../../client/work/hosting.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { Output } from "../client-options.ts";

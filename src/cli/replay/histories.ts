@@ -1,17 +1,14 @@
 /** Reads histories from the cluster and from files. */
 import type { Quorate } from "../../client/api/quorate.ts";
-import { OperationContext } from "../../client/context/operation-context.ts";
-import { exportTask } from "../../client/work/tasks/worker/replay/export-history.ts";
-import { checkHistory, type TaskHistory } from "../../client/work/tasks/worker/replay/history-format.ts";
+import { checkHistory, exportHistory, type TaskHistory } from "../../client/work/hosting.ts";
 import { readTextFile } from "../../shared/node/text-reader.ts";
 import { oneLine, usageError } from "../failure.ts";
 
 /** Below the longest string of V8, and above the limits of a task. */
 const MAX_FILE_BYTES = 500 << 20;
 
-export async function historyOf(q: Quorate, type: string, id: string): Promise<TaskHistory> {
-  using ctx = new OperationContext(q.store.clock, {});
-  return await exportTask(q.tasks.type(type).handle(id).typeContext, id, ctx);
+export function historyOf(q: Quorate, type: string, id: string): Promise<TaskHistory> {
+  return exportHistory(q.tasks.type(type), id);
 }
 
 /** @throws QuorateError `USAGE`, `INVALID_ARGUMENT` */

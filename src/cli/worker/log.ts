@@ -1,6 +1,7 @@
 /** The messages of `quorate worker`: plain text, JSON lines, or entries for the module's logger. */
-import { toTaskError } from "../../client/work/tasks/format/task/task-error.ts";
-import type { TaskFailed } from "../../client/work/tasks/worker/shared/worker-events.ts";
+
+import { toTaskError } from "../../client/work/display.ts";
+import type { TaskFailed } from "../../core.ts";
 import type { Logger } from "../../environment.ts";
 import { asOneObject, type Fields, type Level, loggerOf } from "../../shared/arguments/log-entry.ts";
 import { logSafely } from "../../shared/arguments/warning.ts";

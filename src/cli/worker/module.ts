@@ -2,12 +2,9 @@
 
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { TaskModule, TaskModuleHandlers, TaskWork, WorkerProcessOptions } from "../../client/api/worker-module.ts";
-import { batchOption, declaredBatch } from "../../client/work/handlers/batches/declared.ts";
-import type { SharedLimit } from "../../client/work/handlers/shared-limit.ts";
-import type { TaskBatchHandler } from "../../client/work/tasks/worker/batch-task.ts";
-import { type TaskWorker, type TaskWorkerOptions, WORKER } from "../../client/work/tasks/worker/task-worker.ts";
-import type { TaskApiOptions } from "../../http/api/options.ts";
-import { checkOptions, pick, type Spec, STRICT } from "../../shared/arguments/check.ts";
+import { type DefinedType, defineType, type SharedLimit } from "../../client/work/hosting.ts";
+import type { TaskWorker } from "../../core.ts";
+import { checkOptions, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import { classesOption } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { jsonText } from "../commands/work-arguments.ts";
@@ -18,13 +15,6 @@ import { exportsOf } from "../user-module.ts";
 export type Workers = ReadonlyMap<string, TaskWorker>;
 
 /** A task type whose worker has not started. */
-export interface DefinedType {
-  readonly name: string;
-  readonly type: TaskApiOptions["types"][number];
-  readonly isBatch?: true;
-  readonly start: () => TaskWorker;
-}
-
 const OPTIONS_EXPORT = "quorateWorker";
 
 const OPTIONS: Spec<WorkerProcessOptions> = {
@@ -61,7 +51,7 @@ export function defineTypes(
   const entries = typeof handlers === "object" && handlers !== null ? Object.entries(handlers) : [];
   const defined = entries.map(([type, entry]) => {
     const work = workOf(entry);
-    if (work !== null) return prepare(q, type, work, concurrency, total);
+    if (work !== null) return defineType(q.tasks, type, work, concurrency, total);
     throw usageError(`${file} exports ${jsonText(entry)} for task type ${type}: expected a function or { handler, … }`);
   });
   if (defined.length === 0) throw usageError(`${file} exports no handlers: add at least one, keyed by task type`);
@@ -71,33 +61,4 @@ export function defineTypes(
 function workOf(entry: unknown): TaskWork | null {
   const work = (typeof entry === "function" ? { handler: entry } : entry) as TaskWork | undefined;
   return typeof work?.handler === "function" ? work : null;
-}
-
-function prepare(
-  q: Quorate,
-  type: string,
-  work: TaskWork,
-  override: number | undefined,
-  total?: SharedLimit,
-): DefinedType {
-  const { handler, concurrency, eagerStart, sharedStarts, sharedLimit = total, batch, ...typeOptions } = work;
-  const given = {
-    concurrency: override ?? concurrency,
-    eagerStart,
-    sharedStarts,
-    sharedLimit,
-    batch,
-  } as TaskWorkerOptions & Pick<TaskWork, "batch">;
-  const checked = checkOptions("task worker", given, { ...WORKER, batch: batchOption });
-  const batching = declaredBatch(`task type ${type}`, checked);
-  const options = pick<TaskWorkerOptions>(checked, WORKER);
-  const definition = q.tasks.define(type, handler, typeOptions);
-  if (batching === null) return { name: type, type: definition, start: () => definition.start(options) };
-  const batchHandler = handler as unknown as TaskBatchHandler<unknown, unknown>;
-  const batchOptions = {
-    ...batching,
-    ...(sharedLimit && { sharedLimit }),
-    concurrency: override ?? batching.concurrency ?? 1,
-  };
-  return { name: type, type: definition, isBatch: true, start: () => definition.workBatch(batchHandler, batchOptions) };
 }

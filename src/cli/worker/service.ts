@@ -10,7 +10,7 @@ import type { Command } from "commander";
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { TaskModule, WorkerProcessOptions } from "../../client/api/worker-module.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { SharedLimit } from "../../client/work/handlers/shared-limit.ts";
+import { SharedLimit } from "../../client/work/hosting.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { asUsageError, withQuorate } from "../client-options.ts";

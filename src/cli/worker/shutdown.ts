@@ -1,8 +1,9 @@
 /** The steps with which `quorate worker` stops. Each has a time limit. */
+
 import type { WorkerProcessOptions } from "../../client/api/worker-module.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { registry } from "../../client/telemetry/registry.ts";
-import type { TaskWorker } from "../../client/work/tasks/worker/task-worker.ts";
+import type { TaskWorker } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { oneLine } from "../failure.ts";

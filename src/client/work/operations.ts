@@ -52,8 +52,17 @@ export { readOutputs, readStreamBackwards, type StreamEntry, type StreamRow } fr
 export type { Repair, Repairable } from "./operations/views/repairs.ts";
 export { findById, findByLabels } from "./operations/views/search.ts";
 export type { StepAttempts } from "./operations/views/step-attempts.ts";
-export { type Explanation, explainTask, explainTasks, hasMessage, readStep } from "./operations/views/task.ts";
+export {
+  type Explanation,
+  explainTask,
+  explainTasks,
+  hasMessage,
+  readStep,
+  resultsOfSteps,
+} from "./operations/views/task.ts";
 export { readTotals, type Totals } from "./operations/views/totals.ts";
 export { readWorkers, type WorkerStatus } from "./operations/views/workers.ts";
 export type { SettingsView } from "./tasks/admin/listing/settings-view.ts";
+export { readGroupStatuses } from "./tasks/admin/listing/timeline.ts";
 export type { TaskRetryOptions } from "./tasks/admin/repair/retry.ts";
+export { isUndecoded } from "./tasks/store/value-envelope.ts";

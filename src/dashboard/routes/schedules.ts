@@ -2,8 +2,8 @@
 
 import { createHash } from "node:crypto";
 import { OrderedIds } from "../../client/kv/ordered-ids.ts";
+import { describeSchedule } from "../../client/work/display.ts";
 import { scheduleInput, schedulesToShow } from "../../client/work/operations.ts";
-import { isPaused, submitOptionsOf } from "../../client/work/schedules/stored-schedule.ts";
 import type { Missed, Overlap, Schedule, TaskReference, When } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -43,7 +43,7 @@ async function rowOf(schedule: Schedule, context: Context): Promise<ScheduleRow>
   const digest = createHash("sha256")
     .update(JSON.stringify(definition.sort(([a], [b]) => (a < b ? -1 : 1))))
     .digest("base64url");
-  return { ...fields, ...submitOptionsOf(schedule), paused: isPaused(schedule), input, digest };
+  return { ...fields, ...describeSchedule(schedule), input, digest };
 }
 
 export const listSchedules: Query<NameFilter, Rows<ScheduleRow>> = query(NAME_FILTER, async (filter, context) => {

@@ -1,7 +1,7 @@
 /** Defines the routes that show one task: its data, steps, failed attempts and dependency graph. */
 
+import { withoutUnreadable } from "../../client/work/display.ts";
 import { type Explanation, explainTask, tasksToShow } from "../../client/work/operations.ts";
-import { withoutUnreadable } from "../../client/work/tasks/readable.ts";
 import {
   QuorateError,
   type TaskDetails,

@@ -1,7 +1,7 @@
 /** Defines the routes that rewind a task, preview that, and wake it. */
 
+import { dryRunResult } from "../../client/work/inputs.ts";
 import { tasksToShow } from "../../client/work/operations.ts";
-import { dryRunResult } from "../../client/work/tasks/admin/repair/rewind-expectation.ts";
 import type { TaskRewindOptions, TaskRewindResult } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

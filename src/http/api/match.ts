@@ -1,5 +1,6 @@
 /** Finds the route of a URL, and checks its parameters. */
-import { stepName } from "../../client/work/tasks/format/steps/step-format.ts";
+
+import { stepName } from "../../client/work/inputs.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { ApiError, badRequest } from "./errors.ts";
 import { isDotSegment } from "./options.ts";

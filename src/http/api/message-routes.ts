@@ -1,7 +1,7 @@
 /** Sends messages and requests to a task. */
 
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { TaskMessageOptions } from "../../client/work/tasks/admin/messages/mailbox.ts";
+import type { TaskMessageOptions } from "../../core.ts";
 import { ApiError, unavailable } from "./errors.ts";
 import { refuseReserved } from "./match.ts";
 import { type Call, jsonReply, type Route, responseSchema } from "./route.ts";

@@ -1,7 +1,7 @@
 /** The options of `taskApi`. */
+
 import type { IncomingMessage } from "node:http";
-import type { SubmitOptions } from "../../client/work/tasks/store/options/options.ts";
-import type { TaskType } from "../../client/work/tasks/task-type.ts";
+import type { SubmitOptions, TaskType } from "../../core.ts";
 import { checkOptions, invalidArgument, type Rule, required, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import * as is from "../../shared/arguments/rules.ts";

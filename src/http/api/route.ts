@@ -1,6 +1,6 @@
 /** What the dispatcher and the routes pass to each other. */
-import type { TaskHandle } from "../../client/work/tasks/handle.ts";
-import type { TaskType } from "../../client/work/tasks/task-type.ts";
+
+import type { TaskHandle, TaskType } from "../../core.ts";
 import type { Reply, ServedRequest } from "../../shared/node/http-adapter.ts";
 import type { ErrorFilter } from "./errors.ts";
 import { wholeJson } from "./json.ts";

@@ -1,7 +1,7 @@
 /** The JSON Schemas of requests. The same objects validate a call and describe it in the OpenAPI document. */
+
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
-import { LABEL_NAME, MAX_LABEL_BYTES, MAX_LABELS, taskLabels } from "../../client/work/tasks/format/task/labels.ts";
-import { isEncoded } from "../../client/work/tasks/store/value-envelope.ts";
+import { hasReservedKey, LIMITS, taskLabels } from "../../client/work/inputs.ts";
 import { describe, isPlainObject } from "../../shared/arguments/describe.ts";
 import { badRequest } from "./errors.ts";
 
@@ -37,9 +37,9 @@ export function object(properties: Readonly<Record<string, Shape>>, ...required:
 
 export const LABELS: Shape = {
   type: "object",
-  maxProperties: MAX_LABELS,
-  propertyNames: { pattern: LABEL_NAME.source },
-  additionalProperties: text(`At most ${MAX_LABEL_BYTES} bytes.`, MAX_LABEL_BYTES),
+  maxProperties: LIMITS.labels,
+  propertyNames: { pattern: LIMITS.labelName.source },
+  additionalProperties: text(`At most ${LIMITS.labelBytes} bytes.`, LIMITS.labelBytes),
   description: "Short strings by name, by which the task can be found. They are not encrypted.",
 };
 
@@ -68,6 +68,6 @@ export function checkShape(shape: Shape, value: unknown, name: string): void {
       return;
     }
     case undefined:
-      if (isEncoded(value)) throw badRequest(`${name} has a key that is reserved for codecs: rename the key`);
+      if (hasReservedKey(value)) throw badRequest(`${name} has a key that is reserved for codecs: rename the key`);
   }
 }

@@ -1,9 +1,9 @@
 /** Submits, reads and cancels a task. */
+
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { TaskStatus } from "../../client/work/tasks/admin/listing/status.ts";
-import { readGroupStatuses } from "../../client/work/tasks/admin/listing/timeline.ts";
-import { rejectUnique } from "../../client/work/tasks/store/options/unique-options.ts";
-import { isUndecoded } from "../../client/work/tasks/store/value-envelope.ts";
+import { rejectUnique } from "../../client/work/inputs.ts";
+import { isUndecoded, readGroupStatuses } from "../../client/work/operations.ts";
+import type { TaskStatus } from "../../core.ts";
 import { wholeJson } from "./json.ts";
 import type { TaskApiSubmitOptions } from "./options.ts";
 import { type Call, jsonReply, type Reply, type Route, responseSchema } from "./route.ts";

@@ -1,7 +1,9 @@
 /** Describes the schemas of task types' messages and requests for the OpenAPI document. */
+
 import { reasonOf } from "../../client/context/error-message.ts";
 import type { StandardSchema } from "../../client/kv/standard-schema.ts";
-import type { TaskType } from "../../client/work/tasks/task-type.ts";
+import { messageSchemasOf } from "../../client/work/inputs.ts";
+import type { TaskType } from "../../core.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
 import { REQUEST, SEND } from "./message-routes.ts";
@@ -28,7 +30,7 @@ export function typedMessages(types: Iterable<TaskType<unknown, unknown>>): {
   const schemas: Record<string, object> = {};
   const taken = new Set(["", "error", "errorresponse"]);
   for (const type of types) {
-    for (const [name, schema] of type.childType.typeContext.knownMessageSchemas() ?? []) {
+    for (const [name, schema] of messageSchemasOf(type)) {
       const id = uniqueName(`${type.name}_${name}`, taken);
       const description = `the message ${describe(name)} of the task type ${describe(type.name)}`;
       Object.assign(schemas, componentsOf(id, jsonSchemaOf(schema, description), taken));

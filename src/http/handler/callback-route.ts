@@ -1,9 +1,10 @@
 /** The task API's route for the outcome of a long job. `long-job.ts` shows why an acknowledged callback is not lost. */
+
 import type { CallOptions } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { readStepResults } from "../../client/work/tasks/admin/listing/named-steps.ts";
-import { MAX_MESSAGE_BYTES } from "../../client/work/tasks/format/steps/step-format.ts";
-import type { TaskHandle } from "../../client/work/tasks/handle.ts";
+import { LIMITS } from "../../client/work/inputs.ts";
+import { resultsOfSteps } from "../../client/work/operations.ts";
+import type { TaskHandle } from "../../core.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { ApiError, badRequest } from "../api/errors.ts";
@@ -24,7 +25,7 @@ const CHOICES = ["result", "error", "snoozeMs"] as const;
 const REPORT = {
   ...object({
     result: { description: "Completes the task." },
-    error: { type: "string", minLength: 0, maxLength: MAX_MESSAGE_BYTES, description: "Fails the attempt." },
+    error: { type: "string", minLength: 0, maxLength: LIMITS.messageBytes, description: "Fails the attempt." },
     retry: { description: "With `error`: false fails the task." },
     snoozeMs: integer("Sends the task again after this time, without using an attempt.", 0, MAX_SNOOZE_MS),
   }),
@@ -61,8 +62,8 @@ export const CALLBACK: Route = {
   async serve({ handle, headers, body, signal }) {
     const [digest, outcome] = [await digestIn(headers), outcomeIn(body as Report)];
     const bytes = Buffer.byteLength(JSON.stringify(outcome));
-    if (bytes > MAX_MESSAGE_BYTES) {
-      const message = `the outcome has ${bytes} bytes, limit is ${MAX_MESSAGE_BYTES}: send a reference to the data`;
+    if (bytes > LIMITS.messageBytes) {
+      const message = `the outcome has ${bytes} bytes, limit is ${LIMITS.messageBytes}: send a reference to the data`;
       throw new ApiError(413, "REQUEST_TOO_LARGE", message);
     }
     const name = messageName(digest);
@@ -96,7 +97,7 @@ function unreadable(): QuorateError {
 
 /** The caller is not authorized yet, so this reads only the task's tokens. */
 async function checkIssued(handle: TaskHandle<unknown>, digest: string, call: CallOptions): Promise<void> {
-  const tokens = await readStepResults(handle.typeContext, handle.id, TOKEN, call);
+  const tokens = await resultsOfSteps(handle, TOKEN, call);
   const digests = tokens.map((token): unknown => Reflect.get(Object(token) as object, "digest"));
   if (!digests.includes(digest)) throw digests.includes(undefined) ? unreadable() : unknownToken();
 }

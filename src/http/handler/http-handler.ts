@@ -6,8 +6,8 @@
 import { SINGLE_ENDPOINT } from "../../client/context/unavailable.ts";
 import { Signatures } from "../../client/transactions/http/signature.ts";
 import { encodeBody } from "../../client/transactions/http/wire.ts";
-import { TASK_INFO, type TaskInfo } from "../../client/work/tasks/format/task/task-info.ts";
-import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
+import { WrappedRun } from "../../client/work/hosting.ts";
+import type { RunningTask } from "../../core.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import { shownForm } from "../../shared/arguments/classes.ts";
 import { describeLoss } from "../../shared/arguments/json.ts";
@@ -65,7 +65,7 @@ export function httpHandler<In = unknown, Out = unknown>(
     }
     const { id, attempt, fence } = task;
     const signal = step?.signal ?? task.signal;
-    const limitKey = (Reflect.get(task, TASK_INFO) as TaskInfo | undefined)?.key ?? null;
+    const limitKey = new WrappedRun(task).key;
     const post = (key: string, callback?: Callback): Promise<ResponseOutcome> =>
       endpoint.deliver({
         id,

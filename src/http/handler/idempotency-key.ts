@@ -3,20 +3,17 @@
  *
  * Calls are not numbered, because a replay skips those in finished steps, and concurrent ones have no fixed order.
  */
+
 import { createHash } from "node:crypto";
-import type { StepScope } from "../../client/context/guesses/step-scope.ts";
-import { runRefused } from "../../client/work/tasks/format/ambiguity.ts";
-import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
-import type { Attempt } from "../../client/work/tasks/worker/attempt/attempt.ts";
-import { attemptOf } from "../../client/work/tasks/worker/attempt/handler-context.ts";
-import { runIdOf } from "../../client/work/tasks/worker/attempt/run-id.ts";
+import { type Caller, WrappedRun } from "../../client/work/hosting.ts";
+import type { RunningTask } from "../../core.ts";
 
 /** What tells a call from the task's other calls. */
 export type CallIdentity = { readonly key: string } | { readonly input: unknown };
 
 export function keyOfCall(task: RunningTask, url: URL, call: CallIdentity): string {
   // A context that no worker has created has only the fencing token, which can repeat work but never skips any.
-  const run = runIdOf(attemptOf(task) as object) ?? String(task.fence);
+  const run = new WrappedRun(task).submissionId ?? String(task.fence);
   // Workers may reach one service under different hosts.
   return digest([run, task.id, url.pathname + url.search, call]);
 }
@@ -35,7 +32,7 @@ function digest(parts: readonly unknown[]): string {
  * @throws QuorateError `INVALID_ARGUMENT`, after it has ended the task's run
  */
 export function refuseInStep(task: RunningTask): void {
-  (attemptOf(task) as Partial<Attempt<unknown>>).steps?.refusals.refuseInNewStep(
+  new WrappedRun(task).refuseInNewStep(
     (step) =>
       `httpHandler: the handler was called inside the step ${JSON.stringify(step)} without its context, ` +
       "so steps with equal inputs would share an idempotency key. Call it with (input, task, step), or give it a { key }",
@@ -46,7 +43,7 @@ export function refuseInStep(task: RunningTask): void {
 interface SentCall {
   readonly input: string;
   /** The attempts of steps that may have made it. */
-  readonly steps: readonly StepScope[];
+  readonly steps: readonly Caller[];
 }
 
 /** Refuses a second input under one key, because the service would skip it, and respond with the first one's result. */
@@ -64,27 +61,24 @@ export class KeyCheck {
    * @throws QuorateError `INVALID_ARGUMENT`, after it has ended the task's run
    */
   admit(task: RunningTask, key: string, input: unknown): () => void {
-    const attempt = attemptOf(task) as Partial<Attempt<unknown>>;
-    const byKey = this.#sent.get(attempt) ?? new Map<string, Set<SentCall>>();
+    const run = new WrappedRun(task);
+    const byKey = this.#sent.get(run.identity) ?? new Map<string, Set<SentCall>>();
     const calls = byKey.get(key) ?? new Set();
-    this.#sent.set(attempt, byKey.set(key, calls));
-    const call = { input: digest([input]), steps: attempt.steps?.functions.possibleCallers ?? [] };
+    this.#sent.set(run.identity, byKey.set(key, calls));
+    const call = { input: digest([input]), steps: run.possibleCallers };
     for (const earlier of calls) {
       // A step's next attempt repeats its call, perhaps with a new timestamp.
       if (earlier.steps.some(({ state }) => state !== "running" && state !== "done")) calls.delete(earlier);
-      else if (earlier.input !== call.input) this.#refuse(attempt);
+      else if (earlier.input !== call.input) this.#refuse(run);
     }
     calls.add(call);
     return () => void calls.delete(call);
   }
 
-  #refuse(attempt: Partial<Attempt<unknown>>): never {
-    const error = runRefused(
+  #refuse(run: WrappedRun): never {
+    return run.refuse(
       `httpHandler: two calls of ${this.#endpoint} have different inputs and one idempotency key, so the second was not sent. ` +
         "Give each its own step, or its own { key } as the third argument",
     );
-    if (!attempt.steps) attempt.abort?.(error);
-    else if (!attempt.steps.isClosed) attempt.steps.onError(error);
-    throw error;
   }
 }

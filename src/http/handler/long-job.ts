@@ -10,10 +10,10 @@
  * The route stores a callback and then reads the steps. The handler stores the step that ends `open` and then reads the
  * messages. So if the route finds the attempt open, the handler finds the callback, which overrides any response.
  */
+
 import type { Signatures } from "../../client/transactions/http/signature.ts";
 import { sha256 } from "../../client/transactions/sha256.ts";
-import type { TaskStep } from "../../client/work/tasks/admin/listing/timeline.ts";
-import type { RunningTask } from "../../client/work/tasks/run/workflow-context.ts";
+import type { RunningTask, TaskStep } from "../../core.ts";
 import type { HttpCallbackOptions } from "./options.ts";
 import { errorOf, type Failure, failure, type Outcome, type ResponseOutcome } from "./outcome.ts";
 

@@ -1,6 +1,6 @@
 /** The arguments of `httpHandler`. */
 import { type HttpSecrets, validSecrets } from "../../client/transactions/http/signature.ts";
-import { MAX_PAYLOAD_BYTES } from "../../client/work/storage/chunks.ts";
+import { LIMITS } from "../../client/work/inputs.ts";
 import { invalidArgument, nested, type Rule, required, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
@@ -100,7 +100,7 @@ const outageStatuses: Rule = (value, call, name) => {
 export const OPTIONS: Spec<HttpHandlerOptions> = {
   secrets: required(validSecrets),
   timeoutMs: is.integer(1, MAX_TIMER_MS),
-  maxResponseBytes: is.integer(1, MAX_PAYLOAD_BYTES),
+  maxResponseBytes: is.integer(1, LIMITS.payloadBytes),
   callback: nested<HttpCallbackOptions>({
     url: required(typeUrl),
     timeoutMs: required(is.integer(1, YEAR_MS)),

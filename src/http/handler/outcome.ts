@@ -1,7 +1,8 @@
 /** What an endpoint's response or callback means for its task. */
+
 import { reasonOf } from "../../client/context/error-message.ts";
-import { NonRetryableError } from "../../client/work/handlers/non-retryable.ts";
-import { isEncoded } from "../../client/work/tasks/store/value-envelope.ts";
+import { NonRetryableError } from "../../client/work/hosting.ts";
+import { hasReservedKey } from "../../client/work/inputs.ts";
 import { parseExact } from "../../shared/arguments/json.ts";
 import { outerDate } from "../../shared/arguments/outer-date.ts";
 import type { Reply } from "./exchange.ts";
@@ -58,7 +59,8 @@ export function outcomeOf({ status, body }: Reply, maxBytes: number): ResponseOu
   try {
     const { result, error } = parseBody(new TextDecoder("utf-8", { fatal: true }).decode(body));
     if (error && (result ?? null) === null) return failure(`${prefix} and an error${quote(body)}`, false);
-    if (isEncoded(result)) return failure(`${prefix}, but its result has a key that is reserved for codecs`, false);
+    if (hasReservedKey(result))
+      return failure(`${prefix}, but its result has a key that is reserved for codecs`, false);
     if (result !== undefined) return { kind: "done", result };
   } catch (error) {
     if (error instanceof RangeError) return failure(`${prefix}, but ${reasonOf(error)}`, false);
