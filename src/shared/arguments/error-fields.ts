@@ -26,7 +26,7 @@ const LOST = Symbol("lost");
 
 type Fields = Record<string, unknown>;
 
-/** @param isBare set if one of its enumerable fields cannot be kept */
+/** @param isBare set if one of its enumerable fields cannot be kept. They are then all filtered. */
 export function fieldsOfError(error: object, isBare: boolean, classes?: ClassRegistry): Fields {
   const { name, message, code, toJSON } = error as Fields;
   const own: unknown = isBare ? undefined : typeof toJSON === "function" ? toJSON.call(error, "") : error;
@@ -36,7 +36,8 @@ export function fieldsOfError(error: object, isBare: boolean, classes?: ClassReg
     code: typeof code === "object" ? undefined : code,
     ...(typeof own === "object" && own),
   } as Fields;
-  const inner = INNER.filter((key) => key in error && !Object.hasOwn(fields, key));
+  const filtered = new Set([...INNER.filter((key) => key in error), ...(isBare ? dataFieldsOf(error) : [])]);
+  const inner = [...filtered].filter((key) => !Object.hasOwn(fields, key));
   const lost = lostPartsOf(error);
   return inner.length === 0
     ? fields
@@ -45,6 +46,11 @@ export function fieldsOfError(error: object, isBare: boolean, classes?: ClassReg
         inner.filter((key) => !lost.includes(key)),
         fields,
       );
+}
+
+function dataFieldsOf(error: object): string[] {
+  const isMethod = (name: string): boolean => typeof Object.getOwnPropertyDescriptor(error, name)?.value === "function";
+  return Object.keys(error).filter((name) => name !== "stack" && !isMethod(name));
 }
 
 /** Copies what an error references, without requests and credentials (`error-filters.ts`). */

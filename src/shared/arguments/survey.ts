@@ -42,7 +42,7 @@ export interface SurveyOptions {
 export interface Survey {
   /** Whether `JSON.stringify` writes the value as it is. */
   readonly isJson: boolean;
-  /** The errors with a field that cannot be kept. Of their other fields, only the code and inner errors are stored. */
+  /** The errors with a field that cannot be kept. Their other fields are filtered. */
   readonly bareErrors: ReadonlySet<object> | undefined;
 }
 

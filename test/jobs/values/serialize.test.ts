@@ -147,6 +147,22 @@ test("a returned error keeps its cause, errors and issues, without requests, row
   assert.equal(copy(circular).message, "again");
 });
 
+test("a returned error with a field that cannot be kept has its other fields, without credentials", () => {
+  const failure = Object.assign(new Error("not found"), {
+    status: 404,
+    config: { headers: { authorization: "planted" } },
+    request: new Socket(),
+    response: { status: 404, headers: { "set-cookie": "planted" }, data: { reason: "gone" }, request: new Socket() },
+    stream: new Socket(),
+    toJSON: () => ({ url: "planted" }),
+  });
+  assert.doesNotMatch(encode(failure), /planted/);
+  for (const got of [copy(failure), copy(copy(failure))]) {
+    assert.deepEqual({ ...got }, { status: 404, response: { status: 404, headers: {}, data: { reason: "gone" } } });
+    assert.throws(() => got.stream, { code: "RESULT_NOT_STORED" });
+  }
+});
+
 test("numbers and maps that are far too large are refused before they are serialized", () => {
   const maxBytes = 100_000;
   const floats = Array.from({ length: 1_000 }, (_, at) => Math.sqrt(at + 2) / 100);
