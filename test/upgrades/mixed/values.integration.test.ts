@@ -5,7 +5,7 @@ import { describe, test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../../src/core.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
-import { classes, Money, Payment } from "../../jobs/values/classes.ts";
+import { Box, classes, Money, Payment } from "../../jobs/values/classes.ts";
 import { captureWarnings } from "../../manual/arguments/support.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 
@@ -115,6 +115,22 @@ describe(`beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
       ),
       "inner",
     );
+  });
+
+  test("it reads an instance of an unregistered subclass, and fails on a member that the subclass adds", async (t) => {
+    class Gift extends Box {
+      readonly wrapping = "red";
+    }
+    const read = (name) =>
+      replayed(
+        t,
+        after(
+          () => new Gift(1),
+          (gift) => gift[name],
+        ),
+      );
+    assert.equal(await read("content"), 1);
+    await assert.rejects(read("wrapping"), /"wrapping" .* was not stored/);
   });
 
   test("it reads a registered instance in a step, an input and a result", async (t) => {

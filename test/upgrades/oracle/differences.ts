@@ -27,6 +27,70 @@ export interface Intended extends Readonly<Record<keyof Difference, Expected>> {
 export const INTENDED: readonly Intended[] = [
   // Workflows
   // Values
+  {
+    part: "values",
+    scenario: /^(Mongoose|Sequelize) partial \w+ as /,
+    fact: /^(read (coupon|method|paidAt|address(\.\w+)?|errors)|log it|validate it)$/,
+    older: "fails the task",
+    newer: /^(undefined|true|\{"level".*)$/,
+    changelog: "An unset field of a Mongoose or Sequelize document is `undefined` again",
+  },
+  {
+    part: "values",
+    scenario: /^Mongoose complete document as /,
+    fact: /^(read errors|validate it)$/,
+    older: "fails the task",
+    newer: /^(undefined|true)$/,
+    changelog: "An unset field of a Mongoose or Sequelize document is `undefined` again",
+  },
+  {
+    part: "values",
+    scenario: /^(Sequelize AggregateError of 30|zod ZodError of (30|100)) as a child's error$/,
+    fact: /^(read|log it|validate it)/,
+    older: "fails the task",
+    newer: /^(?!throws)/,
+    changelog: "The errors of a parent's first 64 children have a step's limit",
+  },
+  {
+    part: "values",
+    scenario: /^(Mongoose|Sequelize|zod) \w+ of (30|100) as a child's error$/,
+    fact: /^(read message|log it.*|spread it|convert it to text|pass it to pg)$/,
+    older: /^(?!fails|throws)/,
+    newer: /^errors$|… [\da-f]{8}$/,
+    changelog: "The errors of a parent's first 64 children have a step's limit",
+  },
+  {
+    part: "values",
+    scenario: /^axios AxiosError as (an input|a message|a \w+'s result)$/,
+    fact: /^(read (isAxiosError|status|response.*)|log it.*|spread it|pass it to pg)$/,
+    older: /^(undefined|code|\{.*)$/,
+    newer: /^(?!fails|throws|undefined)/,
+    changelog: "keeps its `status` and `response` although it has a request",
+  },
+  {
+    part: "values",
+    scenario: /^Temporal (?!registered).* as (an input|a message)$/,
+    fact: "arrival",
+    older: "arrives",
+    newer: "is refused with INVALID_ARGUMENT",
+    changelog: "An unregistered `Temporal` value in an input or a message is refused.",
+  },
+  {
+    part: "values",
+    scenario: /^TypeORM registered entity's child as /,
+    fact: "call signed()",
+    older: "500",
+    newer: "fails the task",
+    changelog: "Reading what an unregistered subclass adds or overrides fails the task.",
+  },
+  {
+    part: "values",
+    scenario: /^decimal\.js registered clone as /,
+    fact: /^(add 1|compare it with the original)$/,
+    older: /^(123457\.12345678901235|false)$/,
+    newer: /^(123457\.123456789012345678|true)$/,
+    changelog: "Registered clones of `Decimal` keep their own precision.",
+  },
 ];
 
 export function covers(entry: Intended, difference: Difference): boolean {
