@@ -4,6 +4,7 @@
  * their instance.
  */
 
+import { tagOf } from "./describe.ts";
 import { missingIn } from "./lost-parts.ts";
 
 /** Where each library keeps a document's values. */
@@ -20,7 +21,7 @@ export function withoutUnsetFields(instance: object, json: unknown, getters: rea
 function isUnset(document: object, name: string): boolean {
   try {
     const value: unknown = Reflect.get(document, name);
-    if (value instanceof Promise) value.catch(() => undefined);
+    if (tagOf(value) === "Promise") (value as { catch(ignore: () => void): void }).catch(() => undefined);
     // Mongoose gives an object for a nested path even if none of its fields is set.
     const nested = value as { readonly $__isNested?: boolean; $isEmpty(): boolean } | null | undefined;
     return value === undefined || (nested?.$__isNested === true && nested.$isEmpty());

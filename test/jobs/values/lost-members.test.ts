@@ -132,7 +132,7 @@ test("registered clones that share a prototype keep their own settings", () => {
 });
 
 test("is recognizes another copy of a class and its subclasses, and gets no plain data", () => {
-  const Copy = runInNewContext(`(${Payment})`);
+  const Copy = runInNewContext(`(${String(Payment)})`);
   class Credit extends Copy {
     signed() {
       return 0;
