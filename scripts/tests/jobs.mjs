@@ -76,6 +76,7 @@ export async function runJob(job, { cwd, signal, ...runOptions }) {
   const file = entryOf(job);
   const { timeout } = stage;
   const execArgv = preloadsOf(members ?? [job], stage, cwd).flatMap((url) => ["--import", url]);
+  execArgv.push("--throw-deprecation");
   if (runOptions.forceExit) execArgv.push("--import", import.meta.resolve("./blocking-output.mjs"));
   const idle = new AbortController();
   const running = new Set();

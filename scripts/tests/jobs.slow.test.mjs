@@ -36,6 +36,13 @@ describe("the test runner", { concurrency: true }, () => {
     });
   }
 
+  test("fails a test that causes a deprecation warning", async (t) => {
+    const body = `process.emitWarning("use the new call", "DeprecationWarning"); await new Promise(setImmediate);`;
+    const { passed, failures } = await outcomeOf(t, `test("is outdated", async () => { ${body} });`);
+    assert.equal(passed, false);
+    assert.match(failures.join("\n"), /use the new call/);
+  });
+
   test("waits for a test that has a longer timeout of its own", async (t) => {
     const wait = `new Promise((resolve) => setTimeout(resolve, ${TIMEOUT_MS + 1_000}))`;
     const source = `test("waits", { timeout: 60_000 }, () => ${wait});`;
