@@ -13,7 +13,7 @@ import { missing } from "../../support/programs.ts";
 import { assertCopiesUnchanged } from "./foreign.ts";
 import { hasLength, nativeChannel, next, open, PASSWORD, type Setup, until, VHOST, watchWarnings } from "./setup.ts";
 
-const OLDEST_AMQPLIB = fromNpm("amqplib 1.0.2", ["amqplib@1.0.2"]);
+const OLDEST_AMQPLIB = fromNpm("amqplib 1.0.3", ["amqplib@1.0.3"]);
 
 export function connectionTests(setup: () => Setup): void {
   test("verifies the server's certificate and presents a client certificate (mTLS)", async (t) => {
