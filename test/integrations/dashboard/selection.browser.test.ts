@@ -1,6 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, it } from "node:test";
 import type { Browser, Page } from "playwright-core";
+import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
@@ -66,6 +67,48 @@ describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM
     await see("Retried 2 tasks. 1 of 3 did not succeed");
     assert.match(await page.locator(".selection-report li").innerText(), /^2: ./);
     assert.deepEqual(await states("charge"), ["waiting", "waiting", "failed", "waiting"]);
+  });
+
+  it("retries selected and counted tasks after their dependencies", async () => {
+    let isBroken = true;
+    const type = d.q.tasks.define("chain", () => assert.ok(!isBroken), { attempts: 1 });
+    await using _worker = type.start().on("failed", () => undefined);
+    const failChain = async (ids: string[]) => {
+      const handles = [];
+      isBroken = true;
+      for (const id of ids) handles.push(await type.submit(null, { id, after: handles.slice(-1) }));
+      await assert.rejects(handles.at(-1).result());
+      isBroken = false;
+      return handles.at(-1);
+    };
+    const selected = await failChain(["c", "b", "a"]);
+    await page.goto(`${d.url}#/tasks?type=chain`);
+    for (const id of ["a", "b", "c"]) await select(id);
+    await act("Retry selected");
+    await see("Retried 3 tasks");
+    await selected.result();
+
+    const counted = await failChain(["f", "e", "d"]);
+    await page.getByRole("button", { name: "Count all matches" }).click();
+    await act("Retry 3 tasks");
+    await see("Retried 3 of 3 tasks");
+    await counted.result();
+  });
+
+  it("cancels a selected parent before its child, and reports no failure for that child", async () => {
+    const type = d.q.tasks.define("family", async (isParent, task) =>
+      isParent ? await task.call("child", type, false) : await task.receive("never"),
+    );
+    const worker = type.start();
+    await type.submit(true);
+    await eventually("both wait", async () => assert.equal(await type.count({ stage: "suspended" }), 2));
+    await worker.drain();
+    await page.goto(`${d.url}#/tasks?type=family`);
+    await see(":call:child");
+    await select("this page");
+    await act("Cancel selected");
+    await see("Requested cancellation of 2 tasks");
+    assert.deepEqual(await states("family"), ["cancelled", "cancelled"]);
   });
 
   it("stops when the server is unreachable, and keeps the dead letters selected", async () => {
