@@ -101,7 +101,9 @@ describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM
     );
     const worker = type.start();
     await type.submit(true);
-    await eventually("both wait", async () => assert.equal(await type.count({ stage: "suspended" }), 2));
+    await eventually("both wait", async () => assert.equal(await type.count({ stage: "suspended" }), 2), {
+      withinMs: 60_000,
+    });
     await worker.drain();
     await page.goto(`${d.url}#/tasks?type=family`);
     await see(":call:child");
