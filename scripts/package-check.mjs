@@ -20,6 +20,7 @@ import { join, resolve } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { parseArgs } from "node:util";
+import { freePort } from "../test/support/ports.ts";
 import { Application } from "./package/application.mjs";
 import { checkCli } from "./package/check-cli.mjs";
 import { codeBlocksOf, deadLinks, filesIn, linksOf, namedPages, pagesIn } from "./package/check-manual.mjs";
@@ -161,6 +162,16 @@ test("importing the library stays within its budget of files and bytes", (t) => 
   assert.ok(
     bytes <= IMPORT_BUDGET.bytes && loaded.length <= IMPORT_BUDGET.files,
     `${summary}: move code to another entry point, or measure the cost with npm run bench -- startup and raise IMPORT_BUDGET`,
+  );
+});
+
+test("serve loads no chunk that only the client needs", async () => {
+  const ports = [await freePort(), await freePort()].map(String);
+  const loaded = JSON.parse(app.run(node, ["serve-loads.mjs", app.cli, ...ports]));
+  assert.ok(loaded.includes("server.js"), loaded.join());
+  assert.deepEqual(
+    loaded.filter((name) => /client|core/.test(name) && !name.includes("server")),
+    [],
   );
 });
 

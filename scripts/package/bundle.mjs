@@ -38,7 +38,8 @@ const USE_CASES = {
   launch: ["cli/serve/launch"],
   // Keeps a browser bundle of the hashing and load balancing algorithms small.
   placement: ["ring", "rendezvous", "jump", "balance/balancer"].map((name) => `client/placement/${name}`),
-  server: ["server/member/member"],
+  // `serve` shares that logger with `start()`, and would load the whole client for it.
+  server: ["server/member/member", "shared/arguments/data-dir-logger"],
 };
 
 /**
