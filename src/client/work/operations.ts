@@ -41,7 +41,7 @@ export {
   type FailingStepRow,
   readActivity,
 } from "./operations/views/activity.ts";
-export { type QueueRow, queueRow, readTypeSettings, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
+export { type QueueRow, queueRow, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
 export {
   readKeyBacklogs,
   type TaskKeyFilter,
@@ -51,14 +51,15 @@ export {
 export { readOutputs, readStreamBackwards, type StreamEntry, type StreamRow } from "./operations/views/outputs.ts";
 export type { Repair, Repairable } from "./operations/views/repairs.ts";
 export { findById, findByLabels } from "./operations/views/search.ts";
+export { readTypeSettings } from "./operations/views/settings.ts";
 export type { StepAttempts } from "./operations/views/step-attempts.ts";
+export { resultsOfSteps } from "./operations/views/step-results.ts";
 export {
   type Explanation,
   explainTask,
   explainTasks,
   hasMessage,
   readStep,
-  resultsOfSteps,
 } from "./operations/views/task.ts";
 export { readTotals, type Totals } from "./operations/views/totals.ts";
 export { readWorkers, type WorkerStatus } from "./operations/views/workers.ts";

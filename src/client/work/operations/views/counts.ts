@@ -3,7 +3,6 @@
 import { readAvailability } from "../../handlers/outages/registered-outages.ts";
 import type { QueueLength } from "../../queue/queue.ts";
 import type { TaskStages } from "../../tasks/admin/listing/counts.ts";
-import { type SettingsView, viewSettings } from "../../tasks/admin/listing/settings-view.ts";
 import { STATE_OF, type TaskStage, type TaskState } from "../../tasks/format/stage.ts";
 import type { Operator } from "../operator.ts";
 import { pauseRevisionOf } from "../revisions.ts";
@@ -72,9 +71,4 @@ export async function typeRow(name: string, operator: Operator, maxExamined = 0)
   const waiting = NEEDS_WORKER.reduce((sum, stage) => sum + found.counts[stage], 0);
   const status = workerStatus(waiting, pauseRevision > 0, workers, operator);
   return { name, counts, lowerBounds, stages, backlog: found.runnable.count, pauseRevision, ...status };
-}
-
-/** Returns the settings that a type's workers have stored, and the running workers that differ. */
-export function readTypeSettings(type: string, { q, call }: Operator): Promise<SettingsView> {
-  return viewSettings(q.tasks.type(type).childType.typeContext, call);
 }

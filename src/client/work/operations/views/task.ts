@@ -1,17 +1,14 @@
 /** Reads what a task's status leaves out: why it waits, how it can be repaired, and the outcome of one step. */
 
-import type { CallOptions } from "../../../connection/store.ts";
 import { hasCode, OperationContext } from "../../../context/operation-context.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import type { TaskSummary } from "../../tasks/admin/listing/list.ts";
-import { readStepResults } from "../../tasks/admin/listing/named-steps.ts";
 import type { TaskPageEntry } from "../../tasks/admin/listing/page-details.ts";
 import type { TaskDetails } from "../../tasks/admin/listing/status.ts";
 import { lookUpStep } from "../../tasks/admin/listing/step-lookup.ts";
 import type { NamedStep, Wording } from "../../tasks/format/advice.ts";
 import { PATHS } from "../../tasks/format/steps/step-format.ts";
 import type { TaskReference } from "../../tasks/format/task/record.ts";
-import type { TaskHandle } from "../../tasks/handle.ts";
 import { tasksToShow } from "../encryption.ts";
 import type { Operator } from "../operator.ts";
 import { revisionOfType } from "../revisions.ts";
@@ -104,13 +101,4 @@ async function backoffAttempts({ type, id, stage }: Task, { q, call }: Operator)
     if (hasCode(error, "TASK_UNKNOWN")) return {};
     throw error;
   }
-}
-
-/** Returns the results of a task's steps with this name, and reads nothing else. An unknown task has none. */
-export function resultsOfSteps(
-  { typeContext, id }: TaskHandle<unknown>,
-  name: string,
-  call: CallOptions,
-): Promise<unknown[]> {
-  return readStepResults(typeContext, id, name, call);
 }
