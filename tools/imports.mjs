@@ -23,11 +23,7 @@ const FRONT_END = `^src/(${FRONT_ENDS.join("|")})/`;
 /** The members through which a public handle reaches a type's keys and formats without an import. */
 const TYPE_INTERNALS = /\b(typeContext|childType)\b/;
 /** Files that do not use the operator layer yet. Add none. */
-const PENDING = [
-  "src/cli/commands/task-erase.ts",
-  "src/dashboard/routes/pauses.ts",
-  "src/dashboard/routes/task-changes.ts",
-];
+const PENDING = ["src/dashboard/routes/pauses.ts", "src/dashboard/routes/task-changes.ts"];
 const NEST = "node_modules/@nestjs/";
 const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
 

@@ -74,8 +74,9 @@ export class AllTypes {
     return await cancelSelected(await typesWithCandidates(await this.#types(ctx), checked.search, ctx), checked, ctx);
   }
 
-  async purge(options: Partial<TaskPurgeOptions>): Promise<number> {
-    const checked = checkPurge(options, this.#now);
+  /** @param asOf keeps the tasks that have changed since this revision */
+  async purge(options: Partial<TaskPurgeOptions>, asOf?: number): Promise<number> {
+    const checked = { ...checkPurge(options, this.#now), asOf };
     using ctx = new OperationContext(this.#store.clock, checked);
     await moveInbox(this.#store, ctx);
     const types = await this.#types(ctx);

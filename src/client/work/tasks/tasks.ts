@@ -26,6 +26,7 @@ import type { SessionSource } from "../../session/session.ts";
 import { SharedTable } from "../../session/shared-state.ts";
 import type { CancelAllOptions } from "../operations/bulk-cancel.ts";
 import type { TaskPurgeOptions } from "../operations/bulk-remove.ts";
+import { erase, type TaskEraseOptions } from "../operations/erase.ts";
 import type { TaskCountOptions, TaskSummary } from "./admin/listing/list.ts";
 import { AllTypes, type PauseKeyOptions } from "./all-types.ts";
 import type { TaskStage } from "./format/stage.ts";
@@ -207,6 +208,16 @@ export class Tasks {
   /** Like `TaskType.purge`, for all types. */
   purge(options: TaskPurgeOptions | (Partial<TaskPurgeOptions> & { readonly stage: TaskStage })): Promise<number> {
     return this.#allTypes.purge(options);
+  }
+
+  /**
+   * Cancels the tasks with these labels in all types, waits for their handlers and cleanup steps, and deletes them. Returns
+   * their number. Not atomic, but safe to repeat.
+   * @throws QuorateError `FAILED_PRECONDITION` if a failed task's cleanup needs an operator, or tasks were submitted
+   * meanwhile; `TIMEOUT` if a cancelled task has not ended within `waitMs`
+   */
+  erase(options: TaskEraseOptions): Promise<number> {
+    return erase(this.#services.sessions.store, (name) => this.type(name), options);
   }
 
   /**

@@ -27,7 +27,7 @@ const BY_REASON: Record<string, Record<string, string>> = {
     TaskDefinition: "start",
   },
   "It only calls the method of each type in turn": {
-    Tasks: "list count cancelAll purge pauseKey resumeKey",
+    Tasks: "list count cancelAll purge erase pauseKey resumeKey",
   },
   "The simulator's workload for groups draws it": {
     RunningTask: "group",
