@@ -207,14 +207,13 @@ test("the retried workflow cannot time out, even if the retry has not made the d
   assert.deepEqual((await run(order.status())).result, [1, 2]);
 });
 
-test("a message fails once its failed workflow is removed", async (t) => {
+test("a waiting message is deleted with its failed workflow", async (t) => {
   warningsIn(t);
   const { world, run, order, send } = await failed();
   const sending = await send("o", 1);
   await world.advance(5 * HOUR);
   await run(order.remove());
-  await world.advance(2_000);
-  assert.equal((await run(sending.status())).state, "failed");
+  await assert.rejects(run(sending.status()), { code: "TASK_UNKNOWN" });
 });
 
 const ENDINGS = {
@@ -236,8 +235,10 @@ for (const [name, [waitMs, end, typeOptions]] of Object.entries(ENDINGS)) {
     const next = await run(orders.submit(null, { id: "o" }));
     assert.equal(next.duplicate, false);
     await send("o", "new");
-    for (const each of stale) await assert.rejects(run(each.result()), /failed task "o" .* was removed or has expired/);
-    await run(stale[7].retry());
-    assert.deepEqual(await run(next.result()), ["new", "stale 7"]);
+    const isKept = name === "has expired";
+    const error = isKept ? /failed task "o" .* was removed or has expired/ : { code: "TASK_UNKNOWN" };
+    for (const each of stale) await assert.rejects(run(each.result()), error);
+    await (isKept ? run(stale[7].retry()) : send("o", "second"));
+    assert.deepEqual(await run(next.result()), ["new", isKept ? "stale 7" : "second"]);
   });
 }

@@ -5,8 +5,6 @@ import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { changed, type Guard } from "../route.ts";
 
-export { revisionOfType } from "../../client/work/operations.ts";
-
 export interface AsOf {
   readonly asOf: number;
 }
