@@ -4,6 +4,8 @@ import type { Remedy, Wording } from "../client/work/display.ts";
 export const BUTTONS: Readonly<Record<Remedy["action"], string>> = {
   retry: "Retry",
   keepSteps: "Keep steps and rerun",
+  keepCheckpoint: "Continue from checkpoint",
+  dropCheckpoint: "Restart without checkpoint",
   retryFrom: "Retry from here",
   rewind: "Rewind to here",
   remove: "Remove",

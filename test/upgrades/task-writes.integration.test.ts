@@ -22,7 +22,8 @@ const SCENARIOS = {
   async "backoff, snooze, failure and retry"({ type, wait, library }) {
     let runs = 0;
     const handler = async (_, { checkpoint, progress }) => {
-      await checkpoint(++runs).then(() => progress(runs));
+      // A failed task would keep any other checkpoint; see `mixed/checkpoints.integration.test.ts`.
+      await checkpoint(++runs === 4 ? null : runs).then(() => progress(runs));
       return runs === 2 ? library.snooze(500) : runs < 5 ? await fail("no") : runs;
     };
     const job = type(handler, { attempts: 3, retry: (attempt) => (attempt === 1 ? 500 : 0) });

@@ -5,6 +5,7 @@ import type { FilterFields } from "../../../src/dashboard/routes/task-filter.ts"
 import type { BulkOperation, Matches } from "../../../src/dashboard/routes/task-matches.ts";
 import { type Loose, messageOf, refresh } from "../../api.ts";
 import { Action, type Change, formatCount, get, Notice, send } from "../../components/index.ts";
+import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
 import { BATCH, inAnyOrder, inBatches } from "./task-batches.ts";
@@ -19,6 +20,7 @@ type Filter = Loose<FilterFields> & { type: string };
 interface Operation {
   readonly operation: BulkOperation;
   readonly keepSteps?: boolean;
+  readonly keepCheckpoint?: boolean;
   readonly verb: string;
   readonly done: string;
   readonly note: string;
@@ -35,7 +37,7 @@ const OPERATIONS: readonly Operation[] = [
     operation: "retry",
     verb: "Retry",
     done: "Retried",
-    note: "They keep their finished steps. A child is skipped if its parent has moved on.",
+    note: "They keep their finished steps. A task is skipped if it has a checkpoint, and a child if its parent has moved on.",
     appliesTo: (stage) => stage === "failed",
   },
   {
@@ -46,6 +48,16 @@ const OPERATIONS: readonly Operation[] = [
     note: KEEP_STEPS,
     appliesTo: (stage) => stage === "failed",
   },
+  ...CHECKPOINT_CHOICES.map(
+    ({ keepCheckpoint, label, note }): Operation => ({
+      operation: "retry",
+      keepCheckpoint,
+      verb: `${label}:`,
+      done: "Retried",
+      note,
+      appliesTo: (stage) => stage === "failed",
+    }),
+  ),
   {
     operation: "wake",
     verb: "Wake",
@@ -150,7 +162,10 @@ function Count({
     if (isRequested) void count();
   }, [isRequested]);
 
-  const change = async ({ operation, done, keepSteps = false }: Operation, all: readonly Match[]): Promise<void> => {
+  const change = async (
+    { operation, done, keepSteps = false, keepCheckpoint }: Operation,
+    all: readonly Match[],
+  ): Promise<void> => {
     const needsOrder = operation === "remove" ? !all.every(({ state }) => isFinished(state)) : operation !== "wake";
     const batches = needsOrder
       ? await inBatches(
@@ -161,7 +176,7 @@ function Count({
     let [next, sent, changed] = [0, 0, 0];
     await repeat(async () => {
       const tasks = (batches[next++] ?? []).map(({ id, state, asOf }) => ({ id, state, asOf }));
-      changed += await send("changeMatchingTasks", { ...filter, tasks, operation, keepSteps });
+      changed += await send("changeMatchingTasks", { ...filter, tasks, operation, keepSteps, keepCheckpoint });
       sent += tasks.length;
       const cause = `had changed since the count${REFUSALS[operation] ?? ""}`;
       const skipped = sent > changed ? ` Skipped ${formatCount(sent - changed)} that ${cause}.` : "";

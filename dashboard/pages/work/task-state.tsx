@@ -5,6 +5,7 @@ import type { Repairable } from "../../../src/client/work/operations.ts";
 import type { ShownTask } from "../../../src/dashboard/routes/as-shown.ts";
 import type { TaskHolder, TaskStage, TaskState, TaskWait } from "../../../src/index.ts";
 import { Action, Badge, href, post, Time, type Tone } from "../../components/index.ts";
+import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { accepts, skippedCleanups } from "./task-repairs.ts";
 import { mayHaveStepBackoff } from "./task-waits.tsx";
@@ -73,8 +74,11 @@ export function TaskActions({
   onRemoved?: () => void;
 }): ReactNode {
   const { id, state, stage } = task;
-  const change = (operation: "retry" | "remove" | "cancel", keepSteps = false): Promise<null> =>
-    post("changeTask", { ...asShown(task), operation, keepSteps });
+  const change = (
+    operation: "retry" | "remove" | "cancel",
+    keepSteps = false,
+    keepCheckpoint?: boolean,
+  ): Promise<null> => post("changeTask", { ...asShown(task), operation, keepSteps, keepCheckpoint });
   const cancel = (
     <Action
       label="Cancel task"
@@ -108,8 +112,24 @@ export function TaskActions({
     );
   return (
     <div className="row">
-      {accepts(task, "retry") && <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />}
-      {accepts(task, "keepSteps") && (
+      {task.hasCheckpoint &&
+        [false, true]
+          .filter((keepSteps) => accepts(task, keepSteps ? "keepSteps" : "retry"))
+          .flatMap((keepSteps) =>
+            CHECKPOINT_CHOICES.map(({ keepCheckpoint, label, note }) => (
+              <Action
+                key={`${label} ${keepSteps}`}
+                label={keepSteps ? `${label}, keeping steps` : label}
+                confirm={`Run task "${id}" again? ${note}${keepSteps ? ` ${KEEP_STEPS}` : ""}`}
+                run={() => change("retry", keepSteps, keepCheckpoint)}
+                done={`Retried ${id}`}
+              />
+            )),
+          )}
+      {accepts(task, "retry") && !task.hasCheckpoint && (
+        <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />
+      )}
+      {accepts(task, "keepSteps") && !task.hasCheckpoint && (
         <Action
           label="Keep steps and rerun"
           confirm={`Run task "${id}" again? ${KEEP_STEPS}`}

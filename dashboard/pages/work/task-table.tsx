@@ -13,6 +13,7 @@ import {
   send,
   Time,
 } from "../../components/index.ts";
+import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { OneLine, plural, Reason } from "./parts.tsx";
 import { inBatches } from "./task-batches.ts";
@@ -30,7 +31,7 @@ function orderFor(operation: "retry" | "cancel"): (tasks: readonly ListedTask[])
 const ACTIONS: readonly RowAction<ListedTask>[] = [
   {
     label: "Retry selected",
-    appliesTo: (task) => accepts(task, "retry"),
+    appliesTo: (task) => accepts(task, "retry") && !task.hasCheckpoint,
     confirm: (count) => `Run ${plural(count, "task")} again?`,
     done: (count) => `Retried ${plural(count, "task")}`,
     order: orderFor("retry"),
@@ -38,12 +39,22 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
   },
   {
     label: "Keep steps of selected and rerun",
-    appliesTo: (task) => accepts(task, "retry") || accepts(task, "keepSteps"),
+    appliesTo: (task) => (accepts(task, "retry") || accepts(task, "keepSteps")) && !task.hasCheckpoint,
     confirm: (count) => `Run ${plural(count, "task")} again? ${KEEP_STEPS}`,
     done: (count) => `Retried ${plural(count, "task")}`,
     order: orderFor("retry"),
     run: (task) => send("changeTask", { ...asShown(task), operation: "retry", keepSteps: true }),
   },
+  ...CHECKPOINT_CHOICES.map(
+    ({ keepCheckpoint, labelFor, note }): RowAction<ListedTask> => ({
+      label: labelFor("selected"),
+      appliesTo: (task) => accepts(task, "retry") && task.hasCheckpoint === true,
+      confirm: (count) => `Run ${plural(count, "task")} again? ${note}`,
+      done: (count) => `Retried ${plural(count, "task")}`,
+      order: orderFor("retry"),
+      run: (task) => send("changeTask", { ...asShown(task), operation: "retry", keepCheckpoint }),
+    }),
+  ),
   {
     label: "Run selected",
     appliesTo: ({ stage }) => stage === "delayed" || stage === "backingOff",

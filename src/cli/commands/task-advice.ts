@@ -61,6 +61,11 @@ function wordsOf(remedy: Remedy): readonly [subcommand: string, ...flags: string
   switch (remedy.action) {
     case "keepSteps":
       return ["retry", "--keep-steps"];
+    case "keepCheckpoint":
+    case "dropCheckpoint": {
+      const choice = remedy.action === "keepCheckpoint" ? "--keep-checkpoint" : "--no-keep-checkpoint";
+      return remedy.keepSteps ? ["retry", "--keep-steps", choice] : ["retry", choice];
+    }
     case "cancelKeepingSteps":
       return ["cancel", "--keep-steps"];
     case "retryFrom":

@@ -32,6 +32,7 @@ interface RemoveFlags {
 interface StepFlags extends StepChoice {
   readonly from?: string;
   readonly keepSteps?: true;
+  readonly keepCheckpoint?: boolean;
   readonly includeAbandoned?: true;
 }
 
@@ -207,7 +208,7 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
     addClientOptions(command).action((type: string, id: string | undefined, flags: StepFlags & RemoveFlags) => {
       const filter = filterOf(id, command);
       const from = stepOf(command, id, flags);
-      const keep = flags.keepSteps && { keepSteps: true };
+      const keep = withoutUndefined({ keepSteps: flags.keepSteps, keepCheckpoint: flags.keepCheckpoint });
       const abandoned = flags.includeAbandoned && { includeAbandoned: true };
       if (abandoned && id !== undefined)
         throw usageError("--include-abandoned needs --all: omit it, because a task that is named is never skipped");
@@ -231,6 +232,11 @@ function addRetryAndRemove(task: Command, terminal: Terminal): void {
 }
 
 function addStepOptions(command: Command): void {
+  command.option("--keep-checkpoint", "continue from the last checkpoint");
+  command.option(
+    "--no-keep-checkpoint",
+    "start without it; a task that has a checkpoint needs one of the two, or --from",
+  );
   command.option(
     "--from <step>",
     "also repeat the step with this name and the later ones, with new idempotency keys (a failed step keeps its key)",

@@ -66,6 +66,7 @@ export const setTaskTypePaused: Action<{ type: string } & PauseChange, null> = a
 interface TaskChange extends ShownTask {
   readonly operation: "retry" | "remove" | "cancel";
   readonly keepSteps?: boolean;
+  readonly keepCheckpoint?: boolean | undefined;
   /** For the cancellation of several tasks, in which a parent cancels its children before their turn. */
   readonly mayBeCancelled?: boolean;
 }
@@ -81,6 +82,7 @@ export const changeTask: Action<TaskChange, null> = action(
     ...SHOWN_TASK,
     operation: required(is.oneOf("retry", "remove", "cancel")),
     keepSteps: is.exactBoolean,
+    keepCheckpoint: is.exactBoolean,
     mayBeCancelled: is.exactBoolean,
   },
   async (change, context) => {
@@ -91,7 +93,9 @@ export const changeTask: Action<TaskChange, null> = action(
     const [{ type, id, state, operation, keepSteps = false }, { q, call }] = [change, context];
     const handle = q.tasks.type(type).handle(id);
     if (operation !== "remove") {
-      const isDone = await handle[operation]({ ...call, keepSteps });
+      const { keepCheckpoint } = change;
+      const choice = operation === "retry" && keepCheckpoint !== undefined && { keepCheckpoint };
+      const isDone = await handle[operation]({ ...call, keepSteps, ...choice });
       return requireDone(change, isDone || (await isCancelledSince(change, context)));
     }
     const isFinished = state === "done" || state === "failed" || state === "cancelled";
@@ -113,11 +117,17 @@ export const countFailedTasks: Query<FailedTasks, AsOf & { count: number }> = qu
   }),
 );
 
-export const retryFailedTasks: Action<FailedTasks & AsOf & { keepSteps?: boolean }, number> = action(
-  { ...FAILED_TASKS, ...AS_OF, keepSteps: is.exactBoolean },
+export const retryFailedTasks: Action<
+  FailedTasks & AsOf & { keepSteps?: boolean; keepCheckpoint?: boolean | undefined },
+  number
+> = action(
+  { ...FAILED_TASKS, ...AS_OF, keepSteps: is.exactBoolean, keepCheckpoint: is.exactBoolean },
   IN_THE_WRITE,
-  ({ type, asOf, keepSteps = false, ...fields }, context) =>
-    changeFailed({ type, operation: "retry", filter: filterOf(fields), asOf, keepSteps, say: AS_BUTTONS }, context),
+  ({ type, asOf, keepSteps = false, keepCheckpoint, ...fields }, context) =>
+    changeFailed(
+      { type, operation: "retry", filter: filterOf(fields), asOf, keepSteps, keepCheckpoint, say: AS_BUTTONS },
+      context,
+    ),
 );
 
 export const removeFailedTasks: Action<FailedTasks & AsOf, number> = action(

@@ -59,7 +59,13 @@ export const orderTasks: Query<{ operation: BulkOperation; stages: readonly Show
 
 /** Returns the number of changed tasks. It skips those that no longer match, or are not as they were counted. */
 export const changeMatchingTasks: Action<
-  FilterFields & { type: string; tasks: readonly Counted[]; operation: BulkOperation; keepSteps?: boolean },
+  FilterFields & {
+    type: string;
+    tasks: readonly Counted[];
+    operation: BulkOperation;
+    keepSteps?: boolean;
+    keepCheckpoint?: boolean | undefined;
+  },
   number
 > = action(
   {
@@ -68,8 +74,12 @@ export const changeMatchingTasks: Action<
     tasks: required(is.arrayOf(nested<Counted>({ ...SHOWN, id: required(is.text), [STRICT]: true }))),
     operation: OPERATION,
     keepSteps: is.exactBoolean,
+    keepCheckpoint: is.exactBoolean,
   },
   IN_THE_WRITE,
-  ({ type, tasks, operation, keepSteps = false, ...fields }, context) =>
-    changeShown({ type, operation, tasks, filter: filterOf(fields), keepSteps, say: AS_BUTTONS }, context),
+  ({ type, tasks, operation, keepSteps = false, keepCheckpoint, ...fields }, context) =>
+    changeShown(
+      { type, operation, tasks, filter: filterOf(fields), keepSteps, keepCheckpoint, say: AS_BUTTONS },
+      context,
+    ),
 );

@@ -17,9 +17,10 @@ import type { Wording } from "../tasks/format/advice.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
 import { inRetryOrder, readSelected, type TypedTask } from "./retry-order.ts";
 import { type FailedTasksOptions, pages, type Selection, selectorOf, specFor, Totals } from "./selection.ts";
+import { SkippedCheckpoints } from "./skipped-checkpoints.ts";
 
 /** Options of `TaskType.retryFailed`. */
-export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOptions, "keepSteps"> {
+export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOptions, "keepSteps" | "keepCheckpoint"> {
   /**
    * Also retries the children that are otherwise skipped: those of a cancelled parent, and those of `call` whose parent
    * has moved on or expired. Their parents do not get the new results. Default: false.
@@ -27,7 +28,9 @@ export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOp
   readonly includeAbandoned?: boolean;
 }
 
-type CheckedRetry = Selection & CallOptions & Pick<RetryFailedOptions, "keepSteps" | "includeAbandoned">;
+type CheckedRetry = Selection &
+  CallOptions &
+  Pick<RetryFailedOptions, "keepSteps" | "keepCheckpoint" | "includeAbandoned">;
 
 const SMALL_BYTES = 256 << 10;
 
@@ -38,7 +41,12 @@ export async function retryFailed(
   asOf?: number,
   say?: Wording,
 ): Promise<number> {
-  const spec = { ...specFor("failed"), keepSteps: RETRY.keepSteps, includeAbandoned: is.exactBoolean };
+  const spec = {
+    ...specFor("failed"),
+    keepSteps: RETRY.keepSteps,
+    keepCheckpoint: RETRY.keepCheckpoint,
+    includeAbandoned: is.exactBoolean,
+  };
   const checked = checkFilter("tasks.retryFailed", options, spec, typeContext.store.clock.wallClock(), ["failed"]);
   return await retrySelected(typeContext, { ...checked, asOf }, say);
 }
@@ -52,15 +60,17 @@ export async function retrySelected(
   checked: CheckedRetry,
   say?: Wording,
 ): Promise<number> {
-  const { keepSteps, includeAbandoned = false, signal, timeoutMs } = checked;
+  const { keepSteps, keepCheckpoint, includeAbandoned = false, signal, timeoutMs } = checked;
   const call = { ...(signal !== undefined && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) };
   using ctx = new OperationContext(typeContext.store.clock, checked);
   using abandoned = new AbandonedChildren(typeContext, say);
+  using skipped = new SkippedCheckpoints(typeContext, say);
   const totals = new Totals(checked);
   const retryOne: RetryOne = async (task, enqueue) => {
     if (!includeAbandoned && (await abandoned.skips(task, ctx))) return false;
-    return await resubmit({ ...typeContext, enqueue }, task, call, ctx, { keepSteps }).catch((error: unknown) =>
-      warnIfRefused(typeContext, error, say),
+    if (keepCheckpoint === undefined && skipped.skips(task)) return false;
+    return await resubmit({ ...typeContext, enqueue }, task, call, ctx, { keepSteps, keepCheckpoint }).catch(
+      (error: unknown) => warnIfRefused(typeContext, error, say),
     );
   };
   const retryPage = async (tasks: TypedTask[]): Promise<void> => {

@@ -37,8 +37,13 @@ interface Change {
   readonly type: string;
   readonly filter: TaskFilter;
   readonly keepSteps?: boolean;
+  readonly keepCheckpoint?: boolean | undefined;
   /** Words the warnings about tasks that refuse. */
   readonly say: Wording;
+}
+
+function checkpointChoice(keepCheckpoint: boolean | undefined): { readonly keepCheckpoint?: boolean } {
+  return keepCheckpoint === undefined ? {} : { keepCheckpoint };
 }
 
 /** Changes the failed tasks that match a filter and have not changed since `asOf`, and returns their number. */
@@ -49,13 +54,14 @@ export function changeFailed(
     filter,
     asOf,
     keepSteps = false,
+    keepCheckpoint,
     say,
   }: Change & { readonly operation: "retry" | "remove"; readonly asOf: number },
   { q, call }: Operator,
 ): Promise<number> {
   const { typeContext } = q.tasks.type(type).childType;
   return operation === "retry"
-    ? retryFailed(typeContext, { ...filter, ...call, keepSteps }, asOf, say)
+    ? retryFailed(typeContext, { ...filter, ...call, keepSteps, ...checkpointChoice(keepCheckpoint) }, asOf, say)
     : removeFailed(typeContext, { ...filter, ...call }, asOf);
 }
 
@@ -67,7 +73,7 @@ interface ShownChange extends Change {
 
 /** Changes those of the tasks that still match the filter and are as shown, and returns their number. */
 export async function changeShown(
-  { type, operation, tasks, filter, keepSteps = false, say }: ShownChange,
+  { type, operation, tasks, filter, keepSteps = false, keepCheckpoint, say }: ShownChange,
   { q, call }: Operator,
 ): Promise<number> {
   if (tasks.length > TASKS_PER_CHANGE)
@@ -77,7 +83,12 @@ export async function changeShown(
   const { search } = checkFilter(operation, filter, FILTER, clock.wallClock());
   const shown = new Map(tasks.map((task) => [task.id, task]));
   const selection: Selection = { search, shown };
-  if (operation === "retry") return await retrySelected(typeContext, { ...selection, ...call, keepSteps }, say);
+  if (operation === "retry")
+    return await retrySelected(
+      typeContext,
+      { ...selection, ...call, keepSteps, ...checkpointChoice(keepCheckpoint) },
+      say,
+    );
   if (operation === "remove") return await removeOfType(typeContext, { ...selection, ...call });
   using ctx = new OperationContext(clock, call);
   if (operation === "cancel") return await cancelSelected([typeContext], { ...selection, keepSteps }, ctx);

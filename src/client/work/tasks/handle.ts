@@ -154,8 +154,8 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
 
   /**
    * Submits a failed task again with the same ID and input. Its attempts and errors are reset, and its finished steps
-   * are kept. It keeps its priority, key, attempt limit and dependencies, but not its checkpoint, `affinity`, `delayMs`
-   * or `queueMs`. A failed child is retried with its own finished steps. If the task was cancelled and its cleanup has
+   * are kept. It keeps its priority, key, attempt limit and dependencies, but not its `affinity`, `delayMs` or `queueMs`.
+   * A checkpoint needs a choice: see `keepCheckpoint`. A failed child is retried with its own finished steps. If the task was cancelled and its cleanup has
    * failed, only the failed cleanup steps run again.
    * @returns false if the task is not in the `failed` state
    * @throws QuorateError `TASK_UNKNOWN`; `INVALID_ARGUMENT` if its input was not retained, or it has no step `from`;
@@ -163,7 +163,7 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
    */
   async retry(options?: TaskRetryOptions): Promise<boolean> {
     const checked = checkOptions("task.retry", options, RETRY);
-    const { from: _, keepSteps: _keepSteps, ...call } = checked;
+    const { from: _, keepSteps: _keepSteps, keepCheckpoint: _keepCheckpoint, ...call } = checked;
     return await this.#orFromInbox(call, () => retryTask(this.#typeContext, this.id, checked));
   }
 

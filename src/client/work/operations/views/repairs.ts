@@ -26,6 +26,8 @@ export interface Repairs {
 export interface Repairable {
   /** Absent if the task has not failed, or its steps were not read. */
   readonly repairs?: Repairs;
+  /** Set if a retry without `from` must say whether it keeps the task's checkpoint. */
+  readonly hasCheckpoint?: true;
 }
 
 const WITHOUT_INPUT: Repairs = {
@@ -46,11 +48,11 @@ export async function repairsOf(
   try {
     const task = await readFailed(typeContext, id, ctx);
     if (typeof task === "string") return {};
-    const { input, chunks, isCancelled, stepBytes = 0 } = task.history;
+    const { input, chunks, isCancelled, hasCheckpoint, stepBytes = 0 } = task.history;
     if ((input ?? chunks) === undefined) return { repairs: WITHOUT_INPUT };
     if (isCancelled) return { repairs: { accepted: ["retry"], hasCleanups: true } };
     const steps = stepBytes > maxStepBytes ? null : await readFailedSteps(typeContext, task, ctx);
-    return steps === null ? {} : { repairs: repairsFor(id, steps, say) };
+    return { ...(steps && { repairs: repairsFor(id, steps, say) }), ...(hasCheckpoint && { hasCheckpoint }) };
   } catch (error) {
     // A task with a damaged step must still be shown.
     if (hasCode(error, "MALFORMED")) return {};

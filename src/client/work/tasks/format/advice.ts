@@ -13,6 +13,7 @@ export type Remedy = {
   readonly type?: string;
 } & (
   | { readonly action: "retry" | "keepSteps" | "remove" | "cancel" | "cancelKeepingSteps" }
+  | { readonly action: "keepCheckpoint" | "dropCheckpoint"; readonly keepSteps?: boolean | undefined }
   /** Without `from`, the reader chooses the step. */
   | { readonly action: "retryFrom"; readonly from?: NamedStep }
   | { readonly action: "rewind"; readonly from: NamedStep }
@@ -33,6 +34,9 @@ export const AS_CODE: Wording = {
     switch (remedy.action) {
       case "keepSteps":
         return "retry({ keepSteps: true })";
+      case "keepCheckpoint":
+      case "dropCheckpoint":
+        return `retry({ ${remedy.keepSteps ? "keepSteps: true, " : ""}keepCheckpoint: ${remedy.action === "keepCheckpoint"} })`;
       case "cancelKeepingSteps":
         return "cancel({ keepSteps: true })";
       case "retryFrom":

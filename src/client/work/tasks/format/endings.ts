@@ -19,6 +19,7 @@ import { CHUNK_BYTES } from "../../storage/chunks.ts";
 import { childOutcome, reportWrites } from "./child-outcome.ts";
 import type { Finishing, Removal, Unreadable, Writes } from "./events.ts";
 import type { KeySpace, OptionalKey, Task } from "./stage.ts";
+import { discardRestoredOp } from "./steps/kept-checkpoint.ts";
 import { discardOps } from "./steps/step-archive.ts";
 import type { ChildOutcome } from "./steps/step-format.ts";
 import { decodeHistory, encodeFinished, encodeHistory, knownHistory } from "./task/format.ts";
@@ -97,6 +98,7 @@ export function remove(space: KeySpace, task: Task, { parent, isUncounted }: Rem
   }
   // A legacy task can still have these after its end.
   const leftOver = [keys.queueTimeout(id), keys.checkpoint(id), keys.progress(id), keys.after(id)];
+  if (knownHistory(record, task.history).hasCheckpoint === true) success.push(discardRestoredOp(keys, id));
   return { success: [...success, ...deleteOutcome(space, task, record), ...leftOver.map((key) => deleteOp(key))] };
 }
 

@@ -79,6 +79,8 @@ export interface Task {
   readonly unchanged: readonly Compare[];
   /** Only for the holder, which knows the keys that the task cannot have, and so saves their deletion. */
   readonly holder?: Holder;
+  /** For a failed task, the head of the checkpoint with which its retry starts. */
+  readonly keptCheckpoint?: ByteString | undefined;
 }
 
 export interface Holder {

@@ -21,6 +21,7 @@
 import type { ByteString, RequestOp, TxnRequest } from "../../../../shared/wire/kv.ts";
 import { comparison, deleteOp, deletePrefixOp, isAbsent, prefixEnd, putOp } from "../../../kv/requests.ts";
 import { wakeOps } from "../../../session/combine-writes.ts";
+import { resetCountOp } from "../../queue/store/attempt-count.ts";
 import { decodeLenient } from "../../queue/store/envelope.ts";
 import { returnTicketOps } from "../../queue/store/return-ticket.ts";
 import { continuation } from "./continuation.ts";
@@ -136,6 +137,12 @@ function submit(space: KeySpace, task: Task, event: Submission, now: number): Wr
   }
   if (record === null) return { success, ...target };
   if (record.state === "failed") success.push(...recountOps(keys, id, "open"));
+  // A holder reads and deletes a checkpoint only if the task has run before.
+  if (task.keptCheckpoint !== undefined)
+    success.push(
+      putOp(keys.checkpoint(id), task.keptCheckpoint),
+      resetCountOp(space.layout.attempts(location.messageId)),
+    );
   // A transaction cannot both delete and put a key.
   const rewritten = [target.messageKey, ...success.map((op) => op.type === "put" && op.request.key)];
   const earlier = record.state === "open" ? deleteUnfinished(space, task, record) : deleteOutcome(space, task, record);

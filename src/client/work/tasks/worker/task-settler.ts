@@ -24,7 +24,7 @@ import type { Postponement } from "../run/state.ts";
 import { warnEffectsAfterCompletion } from "../run/step-warnings.ts";
 import type { Attempt } from "./attempt/attempt.ts";
 import type { ClaimedTask } from "./attempt/claimed-task.ts";
-import { archiveCheckpoint, refusalToRead, shouldWait, warnPlainTaskFails } from "./attempt/decryption-check.ts";
+import { refusalToRead, shouldWait, warnPlainTaskFails } from "./attempt/decryption-check.ts";
 import type { FinishOptions } from "./attempt/finish.ts";
 import { type Outcome, type Settlement, settlementOf } from "./attempt/settlement.ts";
 import { failUnreadable } from "./attempt/unreadable.ts";
@@ -129,8 +129,9 @@ export class TaskSettler {
     const isClosed = event === "longGrace";
     const error = isClosed ? attempt.reason : thrown;
     task.journal.recordFailure(error);
-    if (event === "undecryptable") await attempt.flush();
-    else if (!isClosed) attempt.steps?.recordFailure(error);
+    if (event !== "undecryptable" && !isClosed) attempt.steps?.recordFailure(error);
+    // A failed task keeps its last checkpoint, which the handler may not have awaited.
+    await attempt.flush();
     await this.fail(task, isClosed ? CLOSED_IN_LAST_ATTEMPT : reasonOf(error), attempt.attempt, error);
   }
 
@@ -149,7 +150,6 @@ export class TaskSettler {
       return await this.applyCancellation(task.delivery.value.id);
     }
     if (error.code === "NOT_ENCRYPTED") warnPlainTaskFails(this.#parts.typeContext, task.delivery.value.id);
-    if (checkpoint !== null) archiveCheckpoint(task, checkpoint);
     task.journal.recordFailure(error);
     await this.fail(task, reasonOf(error), task.delivery.attempt, error);
   }

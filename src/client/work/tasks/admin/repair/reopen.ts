@@ -7,6 +7,12 @@ import type { CallOptions } from "../../../../connection/store.ts";
 import type { OperationContext } from "../../../../context/operation-context.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
 import type { ExtraOps } from "../../../queue/store/new-message.ts";
+import {
+  archivedCheckpoint,
+  discardRestoredOp,
+  dropCheckpoint,
+  restoredCheckpoint,
+} from "../../format/steps/kept-checkpoint.ts";
 import type { StepData } from "../../format/steps/step-format.ts";
 import { encodeJson, type Job, type TaskReference } from "../../format/task/record.ts";
 import { readInput } from "../../store/history.ts";
@@ -26,6 +32,7 @@ interface Reopening {
   /** Concurrent calls with an equal name share their writes. */
   readonly name: unknown;
   readonly isCancelled?: boolean;
+  readonly keepsCheckpoint?: boolean;
 }
 
 /** Queues a failed task with a cancellation request, so that only its unfinished cleanup steps can run. */
@@ -48,7 +55,7 @@ export async function reopenCancelled(
 export async function reopen(
   typeContext: TaskTypeContext,
   { id, history, stored }: FailedTask,
-  { data, orphans, name, isCancelled = false }: Reopening,
+  { data, orphans, name, isCancelled = false, keepsCheckpoint = false }: Reopening,
   call: CallOptions,
   ctx: OperationContext,
   parentClaim?: ParentClaim,
@@ -57,6 +64,13 @@ export async function reopen(
   const retained = await readInput(typeContext, history, ctx);
   if (retained === null) return false;
   const { priority, key, labels, attempts, trace, parent, run, scheduledAt, after = [], blocked = false } = history;
+  const { keys } = typeContext;
+  const hasCheckpoint = history.hasCheckpoint === true;
+  const kept =
+    hasCheckpoint && keepsCheckpoint ? restoredCheckpoint(keys, id, archivedCheckpoint(id, data)) : undefined;
+  const chunks = kept?.chunks ?? [];
+  const obsolete = hasCheckpoint && chunks.length === 0 ? [discardRestoredOp(keys, id)] : [];
+  dropCheckpoint(data);
   // Only the holder of a task with steps reads its cancellation request before it calls the handler.
   const [joins, hasSteps] = [after.length > 0 || undefined, data.size > 0 || isCancelled || undefined];
   const job: Job = {
@@ -84,18 +98,18 @@ export async function reopen(
     const options = { ...limits, ...(priority === undefined ? {} : { priority }), after, join } as const;
     const fence = parentClaim === undefined ? [] : [parentClaim.condition];
     const isRetried = await typeContext.enqueue(job, options, {
-      task: stored,
+      task: { ...stored, keptCheckpoint: kept?.head },
       isCancelled,
       dueMs: isCancelled ? undefined : history.dueMs,
-      extraOps: { compare: [...compare, ...fence], success },
+      extraOps: { compare: [...compare, ...fence], success: [...success, ...obsolete] },
     });
     if (isRetried) await wakeDelivery(typeContext, id, ctx);
     return isRetried;
   };
-  if (data.size === 0) return await enqueue({ compare: [], success: [] });
+  if (data.size === 0 && chunks.length === 0) return await enqueue({ compare: [], success: [] });
   const plan = encodeJson([modRevision, name]);
   for (const backoff = new Backoff(typeContext.store.random, 10, 2_000); ; await ctx.sleep(backoff.next())) {
-    const restored = await restoreSteps(typeContext, { id, unchanged: stored.unchanged, plan }, data, ctx);
+    const restored = await restoreSteps(typeContext, { id, unchanged: stored.unchanged, plan }, data, ctx, chunks);
     if (restored !== null) {
       await cancelChildren(typeContext, orphans, ctx);
       if (await enqueue(restored)) return true;

@@ -18,12 +18,14 @@ const KEYS_PER_WRITE = 100;
  * Writes the steps. Returns what the transaction that resubmits the task must include, or null if the task has changed
  * or another retry has interfered.
  * @param plan identifies `data`
+ * @param chunks those of a checkpoint, each for its own request
  */
 export async function restoreSteps(
   { store, keys }: TaskTypeContext,
   { id, unchanged, plan }: { readonly id: string; readonly unchanged: readonly Compare[]; readonly plan: ByteString },
   data: StepData,
   ctx: OperationContext,
+  chunks: readonly RequestOp[] = [],
 ): Promise<{ readonly compare: readonly Compare[]; readonly success: readonly RequestOp[] } | null> {
   const [root, notice] = [keys.steps(id), keys.restoring(id)];
   const compare = [...unchanged];
@@ -53,5 +55,6 @@ export async function restoreSteps(
     const batch = pending.splice(0, tooMany < 0 ? pending.length : tooMany);
     if (!(await write(batch.map(([path, value]) => putOp(root + path, value)))).succeeded) return null;
   }
+  for (const chunk of chunks) if (!(await write([chunk])).succeeded) return null;
   return { compare, success: [deleteOp(notice)] };
 }

@@ -6,6 +6,7 @@ import { logOf } from "../../../../../shared/arguments/warning.ts";
 import type { CallOptions } from "../../../../connection/store.ts";
 import { hasCode, type OperationContext } from "../../../../context/operation-context.ts";
 import { clusterContext } from "../../../../session/cluster-context.ts";
+import type { Wording } from "../../format/advice.ts";
 import { childRefused, retryRefused } from "../../format/ambiguity.ts";
 import { taskUnknown } from "../../format/errors.ts";
 import { PATHS, type StepData, stepsIn } from "../../format/steps/step-format.ts";
@@ -31,17 +32,24 @@ export interface TaskRetryOptions extends CallOptions {
    * in `finally`. They keep their results and keys. Default: false.
    */
   readonly keepSteps?: boolean;
+  /**
+   * Whether the task continues from its last checkpoint, or starts with `task.state` null. A task that has one refuses a
+   * retry without this option or `from`, which drops it by default. Children that the task retries start without theirs.
+   */
+  readonly keepCheckpoint?: boolean;
 }
 
 interface RetryChoice {
   readonly from?: StepSelector | undefined;
   readonly keepSteps?: boolean | undefined;
+  readonly keepCheckpoint?: boolean | undefined;
 }
 
 export const RETRY: Spec<TaskRetryOptions> = {
   ...is.CALL,
   from: stepSelector,
   keepSteps: is.exactBoolean,
+  keepCheckpoint: is.exactBoolean,
   [MISPLACED]: { dryrun: "only rewind() has a dry run; read the steps with status({ details: true })" },
 };
 
@@ -57,7 +65,7 @@ export function retryTask(
 async function readAndResubmit(
   typeContext: TaskTypeContext,
   id: string,
-  { from, keepSteps, ...call }: TaskRetryOptions,
+  { from, keepSteps, keepCheckpoint, ...call }: TaskRetryOptions,
   parentClaim?: ParentClaim,
 ): Promise<boolean> {
   using ctx = clusterContext(typeContext.store, call);
@@ -65,7 +73,7 @@ async function readAndResubmit(
   if (task === "absent") throw taskUnknown(id);
   if (task === "not failed") return false;
   requireInput(task);
-  return await resubmit(typeContext, task, call, ctx, { from, keepSteps }, parentClaim);
+  return await resubmit(typeContext, task, call, ctx, { from, keepSteps, keepCheckpoint }, parentClaim);
 }
 
 /** @throws QuorateError `FAILED_PRECONDITION` if the retry could repeat the finished work of a child, is ambiguous, or has a failed dependency */
@@ -74,7 +82,7 @@ export async function resubmit(
   task: FailedTask,
   call: CallOptions,
   ctx: OperationContext,
-  { from, keepSteps }: RetryChoice,
+  { from, keepSteps, keepCheckpoint }: RetryChoice,
   parentClaim?: ParentClaim,
 ): Promise<boolean> {
   const steps = await readFailedSteps(typeContext, task, ctx);
@@ -91,16 +99,21 @@ export async function resubmit(
   }
   await refuseIfDependencyFailed(typeContext, task, ctx);
   const { orphans, retried } = await checkedPlan(typeContext, task.id, steps, { from, keepSteps }, ctx);
-  const isRetried = await reopen(
-    typeContext,
-    task,
-    { data, orphans, name: keepSteps ? { from, keepSteps } : from },
-    call,
-    ctx,
-    parentClaim,
-  );
+  if (task.history.hasCheckpoint === true && (keepCheckpoint ?? from ?? parentClaim) === undefined)
+    throw retryRefused(task.id, (say) => checkpointChoice(task.id, keepSteps, say));
+  const keepsCheckpoint = keepCheckpoint === true;
+  const name = keepsCheckpoint ? { from, keepSteps, keepsCheckpoint } : keepSteps ? { from, keepSteps } : from;
+  const isRetried = await reopen(typeContext, task, { data, orphans, name, keepsCheckpoint }, call, ctx, parentClaim);
   if (isRetried && from === undefined && retried.length === 0) warnOfKeptError(typeContext, task.id, data);
   return isRetried;
+}
+
+/** Dropping a checkpoint repeats finished work, and keeping it skips work that was undone after the failure. */
+function checkpointChoice(id: string, keepSteps: boolean | undefined, say: Wording): string {
+  const [keep, drop] = (["keepCheckpoint", "dropCheckpoint"] as const).map((action) =>
+    say.remedy({ action, id, keepSteps }),
+  );
+  return `it has a checkpoint. To continue from it, use ${keep}. To repeat the work before it, as after that was undone, use ${drop}`;
 }
 
 /** The stored steps cannot tell whether a caught error has led to the task's failure, so the retry is not refused. */

@@ -1,5 +1,7 @@
 /** Decides what a rewind changes. It discards steps as `retry({ from })` does, and leaves the other branches alone. */
+
 import type { ByteString } from "../../../../../shared/wire/kv.ts";
+import { dropCheckpoint } from "../../format/steps/kept-checkpoint.ts";
 import { headsIn, OUTPUTS } from "../../format/steps/output-format.ts";
 import { type RewindWork, timelineEntry } from "../../format/steps/rewind-format.ts";
 import {
@@ -82,7 +84,7 @@ export function planRewind(
     .map(identityOf);
   const entry = { at: now, from: identityOf(first), messages: choices.messages, sleeps, stepCount: steps.length };
   data.set(...timelineEntry(token, choices.id === undefined ? entry : { ...entry, id: choices.id }));
-  for (const path of data.keys()) if (path.startsWith(PATHS.checkpoint)) data.delete(path);
+  dropCheckpoint(data);
   const received = new Set(repeated.map(({ message }) => message?.id));
   const messages = pendingIn(data).map(({ name, id }) => ({ name, id, received: received.has(id) }));
   if (choices.messages === "discard") discardMessages(data);

@@ -138,6 +138,8 @@ export interface History {
   readonly run?: string | undefined;
   /** See `Job`. */
   readonly scheduledAt?: number | undefined;
+  /** Set if a failed task's archive has its last checkpoint; see `kept-checkpoint.ts`. */
+  readonly hasCheckpoint?: true | undefined;
   /** The size of the archive of its steps and messages; see `step-archive.ts`. */
   readonly stepBytes?: number | undefined;
 }

@@ -4,7 +4,7 @@ import { assert, type QuorateError } from "../../../../../errors.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../../../shared/wire/kv.ts";
 import { asTransfer } from "../../../../context/admission.ts";
 import type { CallerScope } from "../../../../context/guesses/caller-scope.ts";
-import { OperationContext } from "../../../../context/operation-context.ts";
+import { hasCode, OperationContext } from "../../../../context/operation-context.ts";
 import type { Refusal } from "../../../../context/unavailable.ts";
 import { decodeJson } from "../../../../kv/codec.ts";
 import { byKey } from "../../../../kv/multi-read.ts";
@@ -18,6 +18,7 @@ import { taskCancelled } from "../../format/errors.ts";
 import type { Change, Finishing, TaskEvent } from "../../format/events.ts";
 import type { OptionalKey, Task } from "../../format/stage.ts";
 import { encodeCleanups, failedCleanupsIn } from "../../format/steps/cleanup-marker.ts";
+import { archiveCheckpoint, isOwnCheckpoint } from "../../format/steps/kept-checkpoint.ts";
 import { PATHS } from "../../format/steps/step-format.ts";
 import type { Effects } from "../../format/task/effects.ts";
 import { attemptsOf, cancels, decodeRecord, parseCheckpoint } from "../../format/task/format.ts";
@@ -94,6 +95,8 @@ export class ClaimedTask {
   /** Which of its keys the task may have. */
   readonly #mayHave: Record<OptionalKey, boolean>;
   #checkpoints = 0;
+  /** Unlike `#mayHave.state`, this is cleared if `load` finds none. */
+  #mayHaveCheckpoint: boolean;
 
   constructor(parts: TaskWorkerParts, delivery: Delivery<Job>, resumer: Pick<Resumer, "hasNotices">) {
     this.#parts = parts;
@@ -110,6 +113,7 @@ export class ClaimedTask {
       deadline: value.queueMs !== undefined,
       dependencies: value.joins === true,
     };
+    this.#mayHaveCheckpoint = hasRunBefore;
     this.journal = new TaskJournal(parts, delivery);
   }
 
@@ -363,6 +367,7 @@ export class ClaimedTask {
     await log.read(PATHS.mailbox, resumed.mailbox);
     this.#log = log;
     this.#hasCachedLog = true;
+    this.#mayHaveCheckpoint = last.#mayHaveCheckpoint;
     this.journal.history.after = last.journal.history.after;
     this.#useRecord(resumed.record);
     return true;
@@ -382,6 +387,7 @@ export class ClaimedTask {
 
   /** @throws QuorateError `MALFORMED` */
   async #checkpointAt(kv: KeyValue | undefined): Promise<ByteString | null> {
+    this.#mayHaveCheckpoint = kv !== undefined;
     if (kv === undefined) return null;
     const checkpoint = await joinValue((range) => this.delivery.claim.read(range), kv.key, kv.value);
     if (notStoredOf(checkpoint) === null) parseCheckpoint(kv.key, checkpoint);
@@ -440,6 +446,7 @@ export class ClaimedTask {
   /** Returns the requests that store a checkpoint or a progress value, in order. */
   savingOps(type: "checkpoint" | "progress", value: ByteString): readonly (readonly RequestOp[])[] {
     this.#mayHave.state = true;
+    this.#mayHaveCheckpoint ||= type === "checkpoint";
     this.#mayHave.checkpointChunks ||= value.length > MAX_VALUE_BYTES;
     const { chunks = [], success } = this.#changeOf({ type, value, number: this.#checkpoints++ });
     return [...chunks.map((chunk) => [chunk]), success];
@@ -536,6 +543,27 @@ export class ClaimedTask {
   /** Writes the final record in the transaction that deletes the message. See `finishTask`. */
   finish(record: FinishedRecord, options: FinishOptions = {}): Promise<boolean> {
     if (this.#log === null && this.#hasSteps) return this.#loadSteps().then(() => this.finish(record, options));
+    if (record.state !== "failed" || !this.#mayHaveCheckpoint || this.isCancelled) return this.#finish(record, options);
+    return this.#keepCheckpoint().then(() => this.#finish(record, options));
+  }
+
+  /** Adds the last checkpoint to the archive, for a retry. */
+  async #keepCheckpoint(): Promise<void> {
+    const { keys, type } = this.#typeContext;
+    const { data } = this.#stepLog;
+    if (isOwnCheckpoint(type, data)) return;
+    try {
+      const checkpoint = await this.#checkpointAt(await this.#get(keys.checkpoint(this.delivery.value.id)));
+      if (checkpoint === null || checkpoint === "null") return;
+      archiveCheckpoint(data, checkpoint, this.delivery.fence);
+      this.journal.history.hasCheckpoint = true;
+    } catch (error) {
+      // The task has probably failed because of this, and no retry could use it.
+      if (!hasCode(error, "MALFORMED")) throw error;
+    }
+  }
+
+  #finish(record: FinishedRecord, options: FinishOptions): Promise<boolean> {
     const { delivery } = this;
     const hasNotices = this.#resumer.hasNotices(delivery.value.id);
     // A task without steps may have been sent messages, which a retry or a failed delivery needs.
@@ -543,6 +571,8 @@ export class ClaimedTask {
     const log = needsMailbox || hasNotices ? this.#stepLog : this.#log;
     this.journal.history.finishedAt = this.#typeContext.store.clock.wallClock();
     if (record.state === "failed" && this.isCancelled) this.journal.history.isCancelled = true;
+    // An earlier call may have found a cancellation request.
+    if (this.isCancelled) this.journal.history.hasCheckpoint = undefined;
     const plan = (event: Finishing): Change => this.#changeOf(event);
     const task = {
       typeContext: this.#typeContext,

@@ -13,7 +13,7 @@ import { CIPHERTEXT_PREFIX, notEncrypted } from "../../../../kv/encryption.ts";
 import { checkPlaintext, formatGuard } from "../../../queue/store/format-version.ts";
 import { PATHS, valueOf } from "../../format/steps/step-format.ts";
 import { parseCheckpoint } from "../../format/task/format.ts";
-import { generationOf, notStoredOf, splitValue } from "../../format/task/large-value.ts";
+import { notStoredOf } from "../../format/task/large-value.ts";
 import { isCipherError } from "../../store/task-cipher.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { ciphertextOf } from "../../store/value-envelope.ts";
@@ -73,13 +73,6 @@ export async function shouldWait(
   if (task.hasStoredSteps || task.hasCleanups || checkpoint !== null || value.parent !== undefined) return true;
   if (!settings.hasRollout) await settings.read({ signal });
   return settings.hasRollout;
-}
-
-/** A failed task keeps its input and steps. This adds its checkpoint, which may be the value that needs repair. */
-export function archiveCheckpoint(task: ClaimedTask, checkpoint: ByteString): void {
-  const { data } = task.stepParts().log;
-  const { head, chunks } = splitValue(PATHS.checkpoint, checkpoint, generationOf(task.delivery.fence));
-  for (const [path, value] of [[PATHS.checkpoint, head] as const, ...chunks]) data.set(path, value);
 }
 
 /** Returns the refusal of a task that needs another codec, and warns once for each type and key. */

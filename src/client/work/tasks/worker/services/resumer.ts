@@ -25,6 +25,7 @@ import { completeRewind, REWIND_GRACE_MS } from "../../admin/repair/rewind-journ
 import { keysOf } from "../../format/child-outcome.ts";
 import type { Change } from "../../format/events.ts";
 import { absentTask, type StoredTask } from "../../format/stage.ts";
+import { discardRestoredOp } from "../../format/steps/kept-checkpoint.ts";
 import { discardOps, lateMessagesOp } from "../../format/steps/step-archive.ts";
 import type { Signal } from "../../format/task/keys.ts";
 import { MAX_LISTED_WAITS, type OpenRecord } from "../../format/task/record.ts";
@@ -160,7 +161,7 @@ export class Resumer implements Service {
       if (isComplete === null) return true;
       change = { ...only(this.#discardUnlessRetried(id)), compare: [...task.unchanged, isComplete] };
     } else if (task?.record.state !== "open") {
-      change = only(...(await this.#reportLate(task, ctx)), ...discardOps(keys, id));
+      change = only(...(await this.#reportLate(task, ctx)), ...this.#discard(id));
     } else if (task.cancellation !== undefined) {
       await this.#cancel(task, task.record, ctx);
       return false;
@@ -272,12 +273,18 @@ export class Resumer implements Service {
     return notice?.timer === null ? notice : undefined;
   }
 
+  #discard(id: string): RequestOp[] {
+    const { keys } = this.#typeContext;
+    const isRestoring = this.#notices.get(id)?.has(keys.restoring(id)) === true;
+    return isRestoring ? [...discardOps(keys, id), discardRestoredOp(keys, id)] : discardOps(keys, id);
+  }
+
   /** A retry writes the steps of a failed task before its record. */
   #discardUnlessRetried(id: string): RequestOp {
     const { keys } = this.#typeContext;
     const key = keys.restoring(id);
     const compare = [comparison(key, { modRevision: this.#dueNotice(id, key)?.modRevision ?? 0 })];
-    return { type: "txn", request: { compare, success: discardOps(keys, id), failure: [] } };
+    return { type: "txn", request: { compare, success: this.#discard(id), failure: [] } };
   }
 
   /** Returns the deletion of the notices, or null if they resume the task. */
