@@ -7,12 +7,14 @@ import type { TaskDetails } from "../../../client/work/tasks/admin/listing/statu
 import { isAmbiguity } from "../../../client/work/tasks/format/ambiguity.ts";
 import { childTypeOf } from "../../../client/work/tasks/run/steps/children.ts";
 import type { RunningTaskHandler } from "../../../client/work/tasks/run/workflow-context.ts";
+import type { TaskType } from "../../../client/work/tasks/task-type.ts";
 import type { TaskDefinition, TaskOptions } from "../../../client/work/tasks/tasks.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { invalid } from "../options.ts";
 import type { TestCluster } from "../test-cluster.ts";
 import { retryRefusalOf, watchOwners } from "./ambiguities.ts";
+import { OutsideSubmissions } from "./submissions.ts";
 import type { Plan, Trace } from "./trace.ts";
 import type { DefineWorkflow, WorkflowCheckOptions, WorkflowOutcome } from "./types.ts";
 import { differs, type Unfinished } from "./verdicts.ts";
@@ -70,6 +72,7 @@ export class WorkflowRun<In, Out> {
   readonly #settings: RunSettings<In, Out>;
   readonly #clients: Quorate[] = [];
   readonly #sleeps = new Set<{ readonly dueAt: number; readonly wake: () => void }>();
+  readonly #submissions = new OutsideSubmissions();
   #ambiguity: string | undefined;
   #shiftMs = 0;
 
@@ -84,6 +87,7 @@ export class WorkflowRun<In, Out> {
     const { input, drive, maxSteps, timeoutMs } = this.#settings;
     const { isVaried, deploy, replays, maxStrides = Number.POSITIVE_INFINITY } = this.#trace.plan;
     const [cluster, trace, endAt] = [this.#cluster, this.#trace, nodeClock.now() + timeoutMs];
+    using submissions = this.#submissions;
     const startsNext = deploy?.at === "start";
     if (isVaried) await this.#vary(startsNext);
     const { q, workflow, types } = await this.#connect("client", startsNext);
@@ -104,6 +108,7 @@ export class WorkflowRun<In, Out> {
     for (let strides = 0; ; strides++) {
       if (worker.isDead) ({ worker } = await this.#connect("worker", deploy !== undefined));
       const tasks = await cluster.play(tasksOf(types));
+      submissions.requireNone(handle.id);
       const stopped = tasks.find((task) => task.postponed?.code === "CHANGED_PATH");
       if (stopped !== undefined) {
         const when = deploy === undefined ? "in a replay" : "after a deploy";
@@ -207,6 +212,7 @@ export class WorkflowRun<In, Out> {
     };
     const types: TaskDefinition<unknown, unknown>[] = [];
     const define = q.tasks.define.bind(q.tasks);
+    const typeOf = q.tasks.type.bind(q.tasks) as (...args: unknown[]) => TaskType<unknown, unknown>;
     const defineTraced = (
       name: string,
       handler: RunningTaskHandler<unknown, unknown>,
@@ -214,7 +220,10 @@ export class WorkflowRun<In, Out> {
     ): unknown => {
       const report = (message: string): void => void (this.#ambiguity ??= `${name}: ${message}`);
       const watched: typeof handler = (input, task) => handler(input, watchOwners(task, report));
-      const traced = this.#trace.wrap(worker, name, watched, options?.perKey !== undefined);
+      const traced = this.#submissions.wrap(
+        name,
+        this.#trace.wrap(worker, name, watched, options?.perKey !== undefined),
+      );
       const concurrency = this.#trace.plan.replays === "never" ? WAITING_CONCURRENCY : CONCURRENCY;
       const type = define(name, traced, options);
       const keys = errorKeys.get(name) ?? new WeakMap();
@@ -228,9 +237,12 @@ export class WorkflowRun<In, Out> {
       type.start = type.work = (): never => {
         throw invalid(`checkWorkflow starts the workers of ${JSON.stringify(name)} itself; only define the type`);
       };
-      return type;
+      return this.#submissions.watch(type);
     };
-    Object.assign(q.tasks, { define: defineTraced });
+    Object.assign(q.tasks, {
+      define: defineTraced,
+      type: (...args: unknown[]) => this.#submissions.watch(typeOf(...args)),
+    });
     const version = isNext ? "deploy" : "define";
     const workflow = (this.#settings[version] as DefineWorkflow<In, Out>)(q, (name, key) => {
       if (!worker.isDead) this.#trace.record(name, key);
