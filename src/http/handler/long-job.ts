@@ -38,6 +38,7 @@ interface StoredToken {
   readonly digest: string;
 }
 
+/** By this name, `kept-checkpoint.ts` knows that a failed task must not keep its checkpoint. */
 export const TOKEN = "quorate.http.token";
 const REQUEST = "quorate.http.request";
 const SNOOZE = "quorate.http.snooze";
@@ -117,7 +118,7 @@ function callbackUrl({ id }: RunningTask, { options: { url, idInQuery } }: LongJ
 
 /**
  * Tells a new failure from the replay of one that has already ended an attempt. The mark is a checkpoint, because
- * `handle.retry()` keeps the steps but not the checkpoint, and must get past a final failure.
+ * `handle.retry()` keeps a long job's steps but not its checkpoint, and must get past a final failure.
  */
 async function isUnreported(task: RunningTask, round: number, { retry }: Failure): Promise<boolean> {
   await task.step(FAILURE, () => task.checkpoint({ round, attempt: task.attempt }), IN_ATTEMPT);
