@@ -389,6 +389,7 @@ export type {
 export type { KeyOverride } from "./client/work/tasks/store/options/override-format.ts";
 export type { TaskStepDefaults } from "./client/work/tasks/store/options/step-defaults.ts";
 export type { UniqueOptions } from "./client/work/tasks/store/options/unique-options.ts";
+export type { GroupResult } from "./client/work/tasks/store/steps/group-results.ts";
 export type { TaskGuard } from "./client/work/tasks/store/task-context.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
 export { type TaskCounts, TaskDefinition, Tasks, TaskType } from "./client/work/tasks/tasks.ts";

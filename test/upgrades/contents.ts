@@ -10,7 +10,7 @@ import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { failedCleanups } from "./scenarios/failed-cleanups.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
-import { groups, unfinishedAdd } from "./scenarios/groups.ts";
+import { cancelledGroup, groups, unfinishedAdd } from "./scenarios/groups.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { kvParticipants } from "./scenarios/kv-participant.ts";
 import { labels } from "./scenarios/labels.ts";
@@ -72,6 +72,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "shared-refunds": sharedRefunds,
   groups,
   "unfinished-add": unfinishedAdd,
+  "cancelled-group": cancelledGroup,
   "sending-tasks": sendingTasks,
   "paused-schedule": pausedSchedule,
   "stuck-saga": stuckSaga,

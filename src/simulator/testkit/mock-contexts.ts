@@ -23,7 +23,8 @@ export interface MockTaskOptions<State = unknown>
   receiveRequest?(this: void, name: string, options?: TaskReceiveOptions): Promise<TaskRequest | null>;
   call?(this: void, ...args: Parameters<RunningTask["call"]>): Promise<unknown>;
   spawn?(this: void, ...args: Parameters<RunningTask["spawn"]>): Promise<ChildHandle<unknown>>;
-  group?(this: void, ...args: Parameters<RunningTask["group"]>): TaskGroup<unknown>;
+  /** It may leave out the methods that the handler does not call. */
+  group?(this: void, ...args: Parameters<RunningTask["group"]>): Partial<TaskGroup<unknown>>;
 }
 
 /**
@@ -68,11 +69,19 @@ export function mockTask<State = unknown, Messages extends TaskMessages = TaskMe
     receiveRequest: withoutDefault("receiveRequest"),
     call: withoutDefault("call"),
     spawn: withoutDefault("spawn"),
-    group: () => ({ add: withoutDefault("group"), settled: withoutDefault("group") }),
+    group: defaultGroup,
     continueWith: withoutDefault("continueWith"),
   };
   Object.defineProperty(task, TASK_INFO, { get: () => task.info() });
   return replaceMembers("mockTask", task, members);
+}
+
+function defaultGroup(): TaskGroup<unknown, never> {
+  const reject = withoutDefault("group");
+  async function* results(): AsyncGenerator<never, void, undefined> {
+    yield await reject();
+  }
+  return { add: reject, settled: reject, cancel: reject, results };
 }
 
 /**

@@ -1,8 +1,8 @@
-/** State that only 0.12 and later releases write: a parent that waits for a group with members in every state. */
+/** Parents with groups: one has members in every state, one is in the middle of an `add`, and one has cancelled a group. */
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { eventually } from "../../support/eventually.ts";
-import { DECADES_MS, notAgain, type Scenario, untilHanging, WAIT } from "./scenario.ts";
+import { DECADES_MS, notAgain, type Scenario, untilHanging, untilSuspended, WAIT } from "./scenario.ts";
 
 function types(q, name, isFixed) {
   const options = { attempts: 1, keepMs: DECADES_MS };
@@ -85,3 +85,37 @@ export const unfinishedAdd: Scenario = {
 };
 
 const bound = (object, key) => (typeof object[key] === "function" ? object[key].bind(object) : object[key]);
+
+/** Two groups share the name of their adds. The first is cancelled while no worker runs its member. */
+function cancellingType(q, name, tables) {
+  const options = { attempts: 1, keepMs: DECADES_MS };
+  const handler = async (_, task) => {
+    const groupOf = (table) => task.group(table, q.tasks.type(`${name}-row`, options));
+    await Promise.all(tables.map((table) => groupOf(table).add("page", () => [{ input: table }])));
+    const users = groupOf("users");
+    await users.cancel();
+    const { cancelled } = await users.settled();
+    const refusal = await users.add("more", () => []).catch(({ code }) => code);
+    return { cancelled, refusal, done: (await groupOf("orders").settled()).done };
+  };
+  return q.tasks.define(name, handler, options);
+}
+
+export const cancelledGroup: Scenario = {
+  async write({ q, name }) {
+    const type = cancellingType(q, name, ["users", "orders"]);
+    const parent = await type.submit(null, { id: "parent" });
+    await using _worker = type.start();
+    await untilSuspended(parent);
+  },
+  async resume({ q, name }) {
+    const type = cancellingType(q, name, ["orders", "users"]);
+    const parent = type.handle("parent");
+    await assert.rejects(parent.group("users").retryFailed(), { code: "FAILED_PRECONDITION" });
+    await using _worker = type.start();
+    await using _rows = q.tasks.define(`${name}-row`, (input) => input, { attempts: 1, keepMs: DECADES_MS }).start();
+    assert.deepEqual(await parent.result(WAIT), { cancelled: 1, refusal: "FAILED_PRECONDITION", done: 1 });
+    const [{ result }] = await Array.fromAsync(parent.group("orders").results());
+    assert.equal(result, "orders");
+  },
+};

@@ -1,8 +1,6 @@
 /** `group.add` submits each item exactly once, or none. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { deleteOp, putOp } from "../../../src/client/kv/requests.ts";
-import { Layout } from "../../../src/client/work/queue/store/layout.ts";
 import { killAtWrite, onWrite, puts, storedUnder } from "../store-faults.ts";
 import { counts, itemsOf, setUp } from "./fixture.ts";
 
@@ -154,22 +152,6 @@ for (const [name, [parent, message]] of Object.entries(MISUSES)) {
     const { run, startParent, imports } = setUp(parent);
     startParent();
     await assert.rejects(run(imports.run(null)), { code: "TASK_FAILED", message });
-  });
-}
-
-for (const type of ["import", "row"]) {
-  test(`an add waits, and says why, while an older worker of ${type} is registered`, async () => {
-    const { run, startParent, startRows, submit, store, started } = setUp();
-    const key = new Layout(`task/${type}//`, 1).registration("old");
-    const write = (op) => run(store.txn({ compare: [], success: [op], failure: [] }));
-    await write(putOp(key, '{"host":"h","pid":7,"format":5}'));
-    startParent();
-    startRows();
-    const task = await submit();
-    assert.match((await run(task.status())).postponed.message, new RegExp(`"${type}" in process 7 on "h" is older`));
-    assert.deepEqual(started, []);
-    await write(deleteOp(key));
-    assert.deepEqual(await run(task.result()), counts({ done: 10 }));
   });
 }
 

@@ -40,25 +40,23 @@ test("a replay check runs no function of an add, and finds a changed add or grou
     [skipping.verdict, skipping.skipped.map(({ name }) => name)],
     ["changed", ["add: b", "settled: rows"]],
   );
-  for (const changes of [{ group: "lines" }, { members: "other" }]) {
-    const { verdict, reason } = await replay(changes);
-    assert.equal(verdict, "failed");
-    assert.match(reason, /group\.add\("a"\): an earlier run has added its members to another group/);
-  }
+  assert.equal((await replay({ group: "lines" })).verdict, "changed");
+  const { verdict, reason } = await replay({ members: "other" });
+  assert.equal(verdict, "failed");
+  assert.match(reason, /group\.add\("a"\): an earlier run has added its members to another group/);
   assert.equal(reads, before);
 });
 
-test("a deploy that renames a group fails its task instead of missing members, and can be undone", async () => {
+test("a deploy that renames a group postpones its task instead of missing members, and can be undone", async () => {
   const end = (rows, task) => task.receive("go").then(() => rows.settled());
   const handle = await begin(version("renamed", { end }));
   const renamed = version("renamed", { end, group: "lines" })(q).start();
-  renamed.on("failed", () => undefined);
   await cluster.play(handle.send("go", true));
-  await assert.rejects(cluster.play(handle.result()), { code: "TASK_FAILED", message: /restore the group's name/ });
+  await cluster.advance(10_000);
+  assert.match((await cluster.play(handle.status())).postponed.message, /of the group "lines".*of the group "rows"/);
   await cluster.play(renamed.drain());
 
   const workers = [version("renamed", { end })(q).start(), q.tasks.type("renamed-row").work(() => undefined)];
-  await cluster.play(handle.retry());
   assert.deepEqual(await cluster.play(handle.result()), counts({ done: 4 }));
   for (const worker of workers) await cluster.play(worker.drain());
 });

@@ -13,11 +13,18 @@ export async function importRows({ pages = 1, size = 10, options = {} }, task, r
   return await rows.settled();
 }
 
+/** Returns a client whose wall clock agrees with those of the earlier ones. */
+export function clientOf(world) {
+  const client = world.client();
+  client.rate.wallShiftMs = world.timeline.now;
+  return client;
+}
+
 export function setUp(parent = importRows, { rowOptions = {}, parentOptions = {} } = {}) {
   const world = new MemoryWorld();
   const run = <T>(promise: Promise<T>): Promise<T> => world.runUntil(promise);
   const connect = () => {
-    const client = world.client();
+    const client = clientOf(world);
     const q = new Quorate(client.store, { sessionTtlMs: 4_000 });
     return { ...client, q, imports: q.tasks.type("import", parentOptions), row: q.tasks.type("row", rowOptions) };
   };

@@ -31,6 +31,18 @@ export function warnBeforeQuota(store: Store): void {
   quota.onWrite = (ops) => check.onWrite(ops);
 }
 
+/** Returns a store's size and the size at which its writes fail, or null if it has no quota. */
+export async function readSpace({ quota }: Store): Promise<{ sizeBytes: number; limitBytes: number } | null> {
+  const status = await quota?.status();
+  if (status === undefined || quotaOf(status) <= 0) return null;
+  return { sizeBytes: status.sizeBytes, limitBytes: status.memoryLimitBytes ?? quotaOf(status) };
+}
+
+/** Older versions of etcd do not report their quota. One that has outgrown the default has another. */
+function quotaOf({ quotaBytes, sizeBytes, isEtcd }: QuotaStatus): number {
+  return quotaBytes || (isEtcd && sizeBytes <= ETCD_DEFAULT_QUOTA_BYTES ? ETCD_DEFAULT_QUOTA_BYTES : 0);
+}
+
 class QuotaCheck {
   readonly #store: Store;
   readonly #quota: StoreQuota;
@@ -84,10 +96,7 @@ class QuotaCheck {
 
   async #check(): Promise<void> {
     const status = await this.#quota.status();
-    const { sizeBytes, isEtcd } = status;
-    // Older versions of etcd do not report their quota. One that has outgrown the default has another.
-    const mayBeDefault = isEtcd && sizeBytes <= ETCD_DEFAULT_QUOTA_BYTES;
-    const quotaBytes = status.quotaBytes || (mayBeDefault ? ETCD_DEFAULT_QUOTA_BYTES : 0);
+    const [{ sizeBytes }, quotaBytes] = [status, quotaOf(status)];
     if (quotaBytes <= 0) return;
     const limitBytes = status.memoryLimitBytes ?? quotaBytes;
     this.#stepBytes = STEP * limitBytes;
@@ -129,7 +138,7 @@ function describe({ prefix, bytes, leasedBytes }: Usage): string {
   if (kind === "queue") return `${subject}: add consumers, remove dead letters or set maxLength`;
   return leasedBytes >= bytes / 2
     ? `${subject}, mostly in finished tasks: set keepLatest to delete them, or lower keepMs or keepMsByState for later ones`
-    : `${subject}, mostly in unfinished tasks: add workers or set maxLength (keepMs and keepLatest limit the finished ones)`;
+    : `${subject}, mostly in unfinished tasks: add workers or set maxLength, or in a group await settled() after each add (keepMs and keepLatest limit the finished ones)`;
 }
 
 function mib(bytes: number): string {

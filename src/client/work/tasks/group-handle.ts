@@ -1,14 +1,16 @@
 /** A handle to a group of tasks, available to any process that knows the parent's ID. */
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { Stored } from "../../codec/stored.ts";
 import type { CallOptions } from "../../connection/store.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { type RetryFailedOptions, retryFailed } from "../operations/bulk-retry.ts";
 import { listTasks, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
-import { whyAbandoned } from "./admin/repair/abandoned-children.ts";
+import { whyGroupAbandoned } from "./admin/repair/abandoned-children.ts";
 import { refusal } from "./format/advice.ts";
 import { type Group, type GroupCounts, groupNameOf, memberPrefixOf } from "./format/task/group-format.ts";
 import type { TaskReference } from "./format/task/record.ts";
+import { type GroupResult, readResults } from "./store/steps/group-results.ts";
 import { countMembers, NO_MEMBERS } from "./store/steps/groups.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
 
@@ -61,21 +63,36 @@ export class TaskGroupHandle {
   }
 
   /**
+   * Yields the results of the done members, in the order in which they were added. It reads them in pages, and omits no
+   * member that was done when it began.
+   * @throws QuorateError `TASK_UNKNOWN`, also if a done member has expired or was deleted; `RESULT_NOT_STORED`
+   */
+  async *results<Out = unknown>(options?: CallOptions): AsyncGenerator<GroupResult<Stored<Out>>, void, undefined> {
+    using ctx = new OperationContext(this.#typeContext.store.clock, checkOptions("group.results", options, is.CALL));
+    const group = await this.#find(ctx);
+    if (group === undefined) return;
+    yield* readResults(this.#typeContext.otherType(group.type), group.id, ctx) as AsyncIterable<
+      GroupResult<Stored<Out>>
+    >;
+  }
+
+  /**
    * Retries the failed members that are retained, and returns their number. A parent that waits in `settled()` also waits
    * for them. One that has its counts keeps those. Not atomic.
-   * @throws QuorateError `TASK_UNKNOWN`; `FAILED_PRECONDITION` if the parent was cancelled
+   * @throws QuorateError `TASK_UNKNOWN`; `FAILED_PRECONDITION` if the parent or the group was cancelled
    */
   async retryFailed(options?: GroupRetryOptions): Promise<number> {
     using ctx = this.#contextOf("group.retryFailed", options);
     const group = await this.#find(ctx);
     if (group === undefined) return 0;
-    const reason = await whyAbandoned(this.#typeContext, group.id, { parent: this.parent, isSpawned: true }, ctx);
+    const members = this.#typeContext.otherType(group.type);
+    const reason = await whyGroupAbandoned(members, group.id, ctx);
     if (reason !== null) {
       throw refusal(
         () => `the group ${JSON.stringify(this.name)} is not retried, because ${reason}: submit a new task`,
       );
     }
-    return await retryFailed(this.#typeContext.otherType(group.type), { ...options, prefix: memberPrefixOf(group.id) });
+    return await retryFailed(members, { ...options, prefix: memberPrefixOf(group.id) });
   }
 
   /** The call on the members' type checks the other options. */

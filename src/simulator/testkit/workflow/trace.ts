@@ -23,6 +23,7 @@ const STEP_METHODS = new Set([
   "call",
   "spawn",
   "group.settled",
+  "group.cancel",
   "publish",
   "append",
   "request.reply",
@@ -162,7 +163,12 @@ export class Trace implements Disposable {
           this.sharedLock ??= run.sharedLockOf(result, String(name));
         return result;
       };
-      const traceGroup = (name: unknown, { add, settled }: TaskGroup<unknown>): TaskGroup<unknown> => ({
+      const traceGroup = (
+        name: unknown,
+        { add, settled, results, cancel }: TaskGroup<unknown>,
+      ): TaskGroup<unknown> => ({
+        results,
+        cancel: () => (mayCall("group.cancel", [name]) ? afterCall("group.cancel", name, cancel()) : never()),
         add: (...args) => (mayCall("group.add", args) ? afterCall("group.add", args[0], add(...args)) : never()),
         settled: () => (mayCall("group.settled", [name]) ? afterCall("group.settled", name, settled()) : never()),
       });

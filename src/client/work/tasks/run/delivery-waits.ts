@@ -13,7 +13,7 @@ import { findDelivery, mayHaveDeliveries } from "../admin/messages/pending-deliv
 import { PATHS } from "../format/steps/step-format.ts";
 import { encodeJson, NEVER } from "../format/task/record.ts";
 import { sendingTypeOf } from "../format/task/sending-task.ts";
-import type { Ending, OpenWait } from "./log/waits.ts";
+import { type Ending, isTimer, type OpenWait } from "./log/waits.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 
 const MIN_CHECK_MS = 250;
@@ -145,8 +145,4 @@ export function postponed<Wait extends OpenWait>(waits: readonly Wait[], checkAt
   return waits.map((wait) =>
     (wait.step.dueAt ?? NEVER) < checkAt ? { ...wait, step: { ...wait.step, dueAt: checkAt } } : wait,
   );
-}
-
-function isTimer([{ step }, { fields }]: readonly [OpenWait, Ending]): boolean {
-  return step.kind === "sleep" || fields.state === "timedOut";
 }

@@ -7,6 +7,7 @@ import { PATHS, type Step, type StepIdentity } from "../format/steps/step-format
 import { isUnplaced } from "../format/steps/step-order.ts";
 import type { StepKind } from "../format/task/record.ts";
 import { stepsAfterSnooze } from "../legacy/old-steps.ts";
+import { AddNumbers } from "./add-numbers.ts";
 import type { StepPromise } from "./guesses/step-promise.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 
@@ -16,6 +17,7 @@ const STALLED_MS = 10_000;
 export class Replay {
   readonly #parts: StepRunnerParts;
   readonly #occurrences = new Map<string, number>();
+  readonly #adds: AddNumbers;
   /** In the order of their starts. */
   readonly #uncalled: Map<ByteString, Step>;
   /** The stored results that the handler has not got, and the stored waits that it has not reached. */
@@ -41,6 +43,7 @@ export class Replay {
     const { loaded } = parts.log;
     this.#parts = parts;
     this.#branchMessages = new BranchMessages(parts.log.data);
+    this.#adds = new AddNumbers(loaded);
     this.#uncalled = new Map(loaded.map((step) => [PATHS.step(step), step]));
     this.#remaining = new Set(loaded.filter(({ state }) => state !== "reset"));
     this.#interrupted = new Set(loaded.filter((step) => step.state === "reset" && step.startedIn === step.generation));
@@ -102,10 +105,11 @@ export class Replay {
     kind: StepKind,
     name: string,
     given?: number,
+    group?: string,
   ): { readonly identity: StepIdentity; readonly found: Step | undefined } {
-    const occurrence = given ?? (this.#occurrences.get(`${kind} ${name}`) ?? 0) + 1;
-    this.#occurrences.set(`${kind} ${name}`, occurrence);
-    const identity = { run: this.#parts.log.run, kind, name, occurrence };
+    const add = group === undefined ? undefined : this.#adds.next(name, group);
+    const occurrence = add?.occurrence ?? this.#takeOccurrence(kind, name, given);
+    const identity = { run: this.#parts.log.run, kind, name, occurrence, ...(add && { group: add.group }) };
     const path = PATHS.step(identity);
     const found = this.#uncalled.get(path);
     this.#uncalled.delete(path);
@@ -115,6 +119,14 @@ export class Replay {
     if (found !== undefined) this.#expected.delete(found);
     if (found !== undefined && found.finished === undefined) this.#remaining.delete(found);
     return { identity, found };
+  }
+
+  #takeOccurrence(kind: StepKind, name: string, given: number | undefined): number {
+    const { run } = this.#parts.log;
+    let occurrence = given ?? (this.#occurrences.get(`${kind} ${name}`) ?? 0) + 1;
+    while (this.#adds.isReserved({ run, kind, name, occurrence })) occurrence += 1;
+    this.#occurrences.set(`${kind} ${name}`, occurrence);
+    return occurrence;
   }
 
   /** Returns what a step that starts now takes from the history, and from its own record without an outcome. */

@@ -14,6 +14,7 @@ import type { TaskStepFailed } from "./failure-event.ts";
 import type { StepPromise } from "./guesses/step-promise.ts";
 import type { Completions } from "./log/completions.ts";
 import type { StepLog } from "./log/step-log.ts";
+import type { Settling } from "./log/waits.ts";
 import type { ParsedInput } from "./parsed-input.ts";
 import type { RunState } from "./state.ts";
 import type { StepPolicy } from "./step-policy.ts";
@@ -46,6 +47,7 @@ export interface StepHost {
   readonly runState: RunState;
   readonly signal: AbortSignal;
   readonly effectList: Effects;
+  readonly runMs: number;
   /** The shorter of `runMs` and `heartbeatMs`. */
   readonly timeoutMs: number;
   readonly parsedInput: ParsedInput | null;
@@ -148,6 +150,8 @@ export interface Call {
   wasHeld: boolean;
   /** When a delayed child starts, in Unix milliseconds. */
   notBefore?: number;
+  /** Set on a `settled()` that waits. */
+  settling?: Settling;
 }
 
 /** What differs between the kinds of steps. */
@@ -155,6 +159,10 @@ export interface Actions
   extends Pick<Call, "present" | "writesOnMessage" | "resetsAttempts" | "checkMessage" | "parsedOf"> {
   /** Set for a child whose result the handler does not await at once. */
   readonly isSpawn?: boolean;
+  /** For an `add`: the name of its group. */
+  readonly group?: string;
+  /** Set if no wait may end during `start`, because this call may have won their race already. */
+  readonly delaysWaits?: boolean;
   /** Names the method in errors, if it is not one of the task. */
   readonly caller?: string;
   /** Replaces the numbering by the order of calls. If it throws, the call is refused and matches no step. */

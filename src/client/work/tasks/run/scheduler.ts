@@ -291,6 +291,7 @@ export class Scheduler {
     this.#hasUnusedRead = false;
     this.#messages = null;
     this.#idleSince = this.#waitingSince = null;
+    for (const wait of this.#waits) wait.call.settling?.forget();
     this.#onChange();
   }
 
@@ -391,6 +392,7 @@ export class Scheduler {
       if (this.#isLive(wait)) continue;
       this.#waits.delete(wait);
       this.#dormant.set(wait.call.promise, wait);
+      wait.call.settling?.forget();
       this.#parts.onMovedOn();
     }
     this.#timer?.cancel();
@@ -418,7 +420,7 @@ export class Scheduler {
       needsMailbox({ kind }) && (isStale || (dueAt <= now && dueAt > this.#readAt));
     if (waits.some(needsRead)) return this.perform(this.#readMailbox());
     const overdue = overdueTimes(waits, now);
-    if (waits.some((wait) => this.#startMessageCheck(wait, overdue))) {
+    if (waits.some((wait) => this.#startMessageCheck(wait, overdue)) || this.#startGroupChecks(waits, now, overdue)) {
       this.#hasUnusedRead = isReadFresh;
       return;
     }
@@ -486,6 +488,16 @@ export class Scheduler {
     this.whileOpening(checking);
     this.perform(checking);
     return true;
+  }
+
+  /** Returns whether a group must be read. No wait ends meanwhile. */
+  #startGroupChecks(waits: readonly Wait[], now: number, overdue: readonly number[]): boolean {
+    const checks = waits.flatMap(({ call }) => call.settling?.check(now, overdue) ?? []);
+    for (const checking of checks) {
+      this.whileOpening(checking);
+      this.perform(checking);
+    }
+    return checks.length > 0;
   }
 
   /** After a rewind, a branch that had won against a sleep may have to repeat steps around its message. */

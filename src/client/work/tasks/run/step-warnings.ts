@@ -1,8 +1,10 @@
 /** Warns about handlers that work, but probably not as intended. Each warning appears once per task type. */
+
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { WarningCode } from "../../../../shared/arguments/warning-codes.ts";
 import { textOf } from "../../../../shared/wire/byte-string.ts";
 import { reasonOf } from "../../../context/error-message.ts";
+import type { InGroup } from "../format/steps/added-items.ts";
 import { MAX_CHUNKED_BYTES, type Step, type StepIdentity } from "../format/steps/step-format.ts";
 import type { Effect } from "../format/task/effects.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
@@ -16,8 +18,9 @@ function warn({ type, store }: TaskTypeContext, code: WarningCode, topic: string
   });
 }
 
-export function describeStep({ kind, name, occurrence }: StepIdentity): string {
-  return `${kind} ${JSON.stringify(name)} (occurrence ${occurrence})`;
+export function describeStep({ kind, name, occurrence, group }: StepIdentity & InGroup): string {
+  const ofGroup = group === undefined ? "" : ` of the group ${JSON.stringify(group.name)}`;
+  return `${kind} ${JSON.stringify(name)} (occurrence ${occurrence})${ofGroup}`;
 }
 
 export function warnDroppedEffect(typeContext: TaskTypeContext, key: string, step: string): void {

@@ -1,6 +1,7 @@
 /** The contexts of a task handler and of a step. */
 
 import type { Stored } from "../../../codec/stored.ts";
+import type { CallOptions } from "../../../connection/store.ts";
 import type { Encoded } from "../../../kv/codec.ts";
 import type { HandlerRetry } from "../../handlers/handler-retry.ts";
 import type { GroupCounts } from "../format/task/group-format.ts";
@@ -12,6 +13,7 @@ import type {
   TaskMessages,
 } from "../format/task/message-types.ts";
 import type { TaskReference } from "../format/task/record.ts";
+import type { GroupResult } from "../store/steps/group-results.ts";
 import type { TaskContext } from "../store/task-context.ts";
 import type { ChildOptions, ChildTaskType, TaskReceiveOptions } from "./context.ts";
 
@@ -95,11 +97,11 @@ export interface GroupItem<In> extends ChildOptions {
 }
 
 /** Any number of tasks of one type, which a handler adds and waits for together. Its methods can be destructured. */
-export interface TaskGroup<In> {
+export interface TaskGroup<In, Out = unknown> {
   /**
    * Submits each item that `read` returns exactly once, and returns their number. It is one step, and `read` is its
    * function. `read` returns up to 10,000 items and 14 MiB. If one is invalid, none is submitted.
-   * @throws what `read` throws; QuorateError `INVALID_ARGUMENT` for an invalid item
+   * @throws what `read` throws; QuorateError `INVALID_ARGUMENT` for an invalid item; `FAILED_PRECONDITION` after `cancel`
    */
   add(
     this: void,
@@ -112,6 +114,18 @@ export interface TaskGroup<In> {
    * It does not throw if some have failed. Await each `add` first. More can be added afterwards.
    */
   settled(this: void): Promise<GroupCounts>;
+  /**
+   * Yields the results of the done members, in the order in which they were added. It reads them in pages, and works only
+   * inside a step, because a replay could read others.
+   * @throws QuorateError `TASK_UNKNOWN` if a done member has expired or was deleted; `RESULT_NOT_STORED`;
+   * `INVALID_ARGUMENT` outside a step
+   */
+  results(this: void, options?: CallOptions): AsyncGenerator<GroupResult<Stored<Out>>, void, undefined>;
+  /**
+   * Stops the members, as the parent's cancellation would. It is a step, and does not wait for them: `settled` does.
+   * It is final: an unfinished or later `add`, and `retryFailed`, are refused.
+   */
+  cancel(this: void): Promise<void>;
 }
 
 /** The name and the value of the member that has won a race. */
@@ -235,7 +249,7 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
    * labels, and are cancelled with it. The group outlasts `continueWith`. A task has up to 100 groups.
    * @param name up to 64 bytes
    */
-  group<In>(this: void, name: string, type: ChildTaskType<In, unknown>): TaskGroup<In>;
+  group<In, Out = unknown>(this: void, name: string, type: ChildTaskType<In, Out>): TaskGroup<In, Out>;
   /**
    * Registers a step that runs if the task is cancelled, even while it is suspended. Call it before the step that it
    * undoes. A worker replays the handler and then runs these steps in reverse order, by default with the attempts of any

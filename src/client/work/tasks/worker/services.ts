@@ -61,13 +61,15 @@ function servicesOf(parts: TaskWorkerParts, host: ServiceHost, watch: ControlWat
   const reserve = new Reserve(typeContext, { fleet, limiter, tickets, watch });
   consumer.useSampler(() => reserve.sample());
   if ((tickets ?? perKey.concurrency ?? perKey.rate) !== undefined) reserve.onUse();
+  const groupSweeper = new GroupSweeper(typeContext, fleet, () => host.runner.running.keys());
+  host.runner.stoppedGroups.onStartedIn = (group) => groupSweeper.interrupt(group);
   return [
     new DependencyResolver(typeContext, fleet, (id, reason) => reportFailedDependent(parts, host, id, reason)),
     startSweeping(typeContext, fleet),
     startLabelSweeping(typeContext, fleet),
     host.resumer,
     new GroupWaits(typeContext, fleet),
-    new GroupSweeper(typeContext, fleet),
+    groupSweeper,
     host.runner.stoppedGroups,
     runnerNotices(typeContext, host.runner),
     overrides,

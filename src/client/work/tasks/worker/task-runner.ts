@@ -207,6 +207,7 @@ export class TaskRunner {
       if (cached !== undefined && (!isCached(cached.runState) || task.isCleaningUp)) return await task.handBack();
       attempt = this.#attemptFor(task, run, handler, checkpoint, cached);
       cached = undefined;
+      if (!task.isCleaningUp) this.stoppedGroups.onStart(id);
       outage.onHandlerStart(run);
       const onEnded = this.#measure(task);
       let outcome: Outcome;

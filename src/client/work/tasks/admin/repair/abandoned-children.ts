@@ -7,8 +7,9 @@ import type { Wording } from "../../format/advice.ts";
 import { keysOf } from "../../format/child-outcome.ts";
 import { decodeItem, PATHS, type Step } from "../../format/steps/step-format.ts";
 import { cancels, decodeHistory, decodeRecord } from "../../format/task/format.ts";
-import { decodeHead, memberOf } from "../../format/task/group-format.ts";
+import { memberOf } from "../../format/task/group-format.ts";
 import type { History } from "../../format/task/record.ts";
+import { readHead } from "../../store/steps/groups.ts";
 import { TASKS_PER_CHANGE } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { wordingOf } from "../changes/client-wording.ts";
@@ -88,7 +89,7 @@ export async function whyAbandoned(
   { parent, isSpawned }: History,
   ctx: OperationContext,
 ): Promise<string | null> {
-  if (parent === undefined) return await whyMemberAbandoned(typeContext, id, ctx);
+  if (parent === undefined) return await whyGroupAbandoned(typeContext, memberOf(id)?.group, ctx);
   const subject = `its parent ${parent.id} of type ${JSON.stringify(parent.type)}`;
   const cancelled = `${subject} was cancelled`;
   const unlessSpawned = (state: string): string | null => (isSpawned ? null : `${subject} ${state}`);
@@ -125,14 +126,18 @@ export async function whyAbandoned(
   }
 }
 
-/** Like a spawned child, the member of a group is of use unless its parent was cancelled. */
-async function whyMemberAbandoned(
+/**
+ * Like a spawned child, the member of a group is of use unless its parent was cancelled, or has cancelled the group.
+ * @param typeContext that of the members
+ */
+export async function whyGroupAbandoned(
   typeContext: TaskTypeContext,
-  id: string,
+  group: string | undefined,
   ctx: OperationContext,
 ): Promise<string | null> {
-  const member = memberOf(id);
-  if (member === undefined) return null;
-  const [head] = (await readKeys(typeContext.store, [typeContext.keys.groupHead(member.group)], ctx)).values();
-  return head ? await whyAbandoned(typeContext, id, { parent: decodeHead(head).parent, isSpawned: true }, ctx) : null;
+  const head = group === undefined ? undefined : await readHead(typeContext, group, ctx);
+  if (group === undefined || head === undefined) return null;
+  const { parent, isCancelled } = head;
+  if (isCancelled) return `its parent ${parent.id} of type ${JSON.stringify(parent.type)} has cancelled the group`;
+  return await whyAbandoned(typeContext, group, { parent, isSpawned: true }, ctx);
 }

@@ -8,12 +8,13 @@ import * as is from "../../../../../shared/arguments/rules.ts";
 import type { CallOptions } from "../../../../connection/store.ts";
 import { reasonOf } from "../../../../context/error-message.ts";
 import { hasCode, type OperationContext } from "../../../../context/operation-context.ts";
-import { prefixEnd, rangeRequest } from "../../../../kv/requests.ts";
+import { prefixEnd, prefixRange, rangeRequest } from "../../../../kv/requests.ts";
+import { scanValues } from "../../../../kv/value-scan.ts";
 import { outcomeUnknown } from "../../../../session/errors.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import type { StoredTask } from "../../format/stage.ts";
 import { PATHS, type StepData, stepsIn } from "../../format/steps/step-format.ts";
-import { isGroupId } from "../../format/task/group-format.ts";
+import { isGroupId, memberPrefixOf } from "../../format/task/group-format.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { readFinishedHistory } from "../../store/history.ts";
 import { stopGroup } from "../../store/steps/groups.ts";
@@ -49,6 +50,8 @@ export const CANCEL: Spec<TaskCancelOptions> = {
 const CONCURRENT_READS = 8;
 /** What follows the marked run in the ID of a child. */
 const CHILD_SUFFIX = /^(-[0-9a-z]+)?:call:/;
+/** Matches every archive with the step of a call, or with a marker of children. */
+const MENTIONS_CHILD = /:call:|k\/children\//;
 
 /** Like `cancelUnlessDone`. */
 export async function cancelWithDescendants(
@@ -186,7 +189,8 @@ async function cancelPermitted(
     const ofChild = type === typeContext.type ? typeContext : typeContext.otherType(type);
     try {
       if (isGroupId(run)) {
-        await stopGroup(typeContext.store, { type, id: run }, ctx);
+        await stopGroup(typeContext.store, { type, id: run }, ctx, true);
+        denied.push(...(await cancelLeftByMembers(ofChild, run, ctx)));
         continue;
       }
       for await (const children of childrenOf(ofChild, run, ctx)) {
@@ -200,6 +204,25 @@ async function cancelPermitted(
     }
   }
   return denied;
+}
+
+/** Cancels the descendants of a group's finished members, and returns the types to which this client lacks access. */
+export async function cancelLeftByMembers(
+  typeContext: TaskTypeContext,
+  group: string,
+  ctx: OperationContext,
+): Promise<string[]> {
+  const denied = new Set<string>();
+  const prefix = memberPrefixOf(group);
+  // Only a member with steps has an archive.
+  const archives = typeContext.keys.archive(prefix).slice(0, -1);
+  for await (const { kvs } of scanValues(typeContext.store, prefixRange(archives), {}, () => ctx.callOptions())) {
+    // The mention of a child may be split between two chunks.
+    const parents = kvs.filter(({ key, value }) => !key.endsWith("/0000") || MENTIONS_CHILD.test(value));
+    const ids = new Set(parents.map(({ key }) => prefix + key.slice(archives.length).split("/")[0]));
+    for (const type of await cancelPermitted(typeContext, [...ids], new Set(), ctx)) denied.add(type);
+  }
+  return [...denied];
 }
 
 /** Returns the paths of the tasks' markers of children, with those that their current runs would leave. */

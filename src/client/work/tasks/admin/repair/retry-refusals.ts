@@ -1,7 +1,7 @@
 /** Which retries are refused. That is decided from its stored steps, before any write. */
 import { refusal } from "../../format/advice.ts";
 import { retryRefused, sharedName } from "../../format/ambiguity.ts";
-import { cursorPathOf } from "../../format/steps/added-items.ts";
+import { cursorPathOf, type InGroup, sharedNameOf } from "../../format/steps/added-items.ts";
 import { PATHS, type Step, type StepData } from "../../format/steps/step-format.ts";
 import { isUnplaced } from "../../format/steps/step-order.ts";
 
@@ -21,13 +21,17 @@ export function followersOf(id: string, repeated: ReadonlySet<Step>, kept: reado
   const positionOf = ({ finished, failedAt }: Step): number => finished ?? failedAt?.[0] ?? 0;
   const [failed] = [...repeated].sort((a, b) => positionOf(a) - positionOf(b));
   if (failed === undefined) return null;
-  const placed = kept.filter((step) => !isUnplaced(step));
+  const placed: (Step & InGroup)[] = kept.filter((step) => !isUnplaced(step));
   const follows = ({ started, after = started, wasKept }: Step): boolean =>
     after >= positionOf(failed) || (wasKept === true && failed.failedAt !== undefined);
   const steps = placed.filter((step) => step !== failed && follows(step));
-  const names = new Set(placed.filter(({ occurrence }) => occurrence > 1).map(({ kind, name }) => `${kind} ${name}`));
+  const names = new Set<string>();
+  for (const { kind, name, occurrence, group } of placed) {
+    if (occurrence > 1) names.add(sharedNameOf({ kind, name }));
+    if (group !== undefined && group.occurrence > 1) names.add(sharedNameOf({ kind, name, group }));
+  }
   // An output with a digest is matched by its value.
-  const shared = steps.find(({ kind, name, digest }) => digest === undefined && names.has(`${kind} ${name}`));
+  const shared = steps.find((step) => step.digest === undefined && names.has(sharedNameOf(step)));
   if (shared !== undefined) throw retryRefused(id, (say) => sharedName(shared, failed, say, id));
   return steps.length === 0 ? null : { failed, steps: new Set(steps) };
 }

@@ -33,6 +33,8 @@ export interface GroupHead {
   readonly parent: TaskReference;
   /** How many members have been submitted. Only the parent's holder changes it. */
   readonly count: number;
+  /** Set by `group.cancel()`. The failed members are then no longer retried. */
+  readonly isCancelled?: true | undefined;
 }
 
 export interface Member {
@@ -51,10 +53,13 @@ export interface GroupWait {
   readonly key: string;
 }
 
+/** The value of a stop that also cancels the descendants of finished members. Any other stop is empty. */
+export const ALL_DESCENDANTS = "all";
+
 const GROUP_PREFIX = "group:";
 const DIGITS = 10;
 const MEMBER_ID = /^(group:[^:]+:[^:]+):call:(\d{10})$/;
-const STATES: readonly MemberState[] = ["open", "failed", "cancelled"];
+export const MEMBER_STATES: readonly MemberState[] = ["open", "failed", "cancelled"];
 
 export function groupIdOf(run: string, name: string): string {
   return `${GROUP_PREFIX}${run}:${encodeURIComponent(name)}`;
@@ -110,6 +115,6 @@ export function recountOps(keys: TaskKeys, id: string, state: MemberState | "don
   if (member === undefined) return [];
   const keyOf = (each: MemberState): ByteString => keys.members(member.group, each) + member.number;
   if (state === "done") return [deleteOp(keyOf("open")), ...(mayHaveFailed ? [deleteOp(keyOf("failed"))] : [])];
-  const failure = STATES.map((each) => (each === state ? putOp(keyOf(each), "") : deleteOp(keyOf(each))));
+  const failure = MEMBER_STATES.map((each) => (each === state ? putOp(keyOf(each), "") : deleteOp(keyOf(each))));
   return [{ type: "txn", request: { compare: [isAbsent(keys.groupHead(member.group))], success: [], failure } }];
 }

@@ -18,14 +18,27 @@ type Sent = Pick<Message, "sentAt" | "viaSql">;
 export interface Ending {
   /** When the event that ends it happened, in Unix milliseconds. */
   readonly at: number;
+  /** Set if a group has settled at an unknown time up to `at`. */
+  readonly isUndated?: boolean | undefined;
   readonly fields: Pick<Step, "state"> &
     Partial<Pick<Step, "value" | "message" | "error" | "thrownCause" | "isReplaceable">>;
   readonly consumed: readonly ByteString[];
 }
 
+/** What a run knows of the group for which a `settled()` waits; see `../steps/group-settling.ts`. */
+export interface Settling {
+  /** Set once a check has found that the group has settled. */
+  ending: Ending | null;
+  /** Returns null unless the group must be read before any wait ends. See `WaitConditions` for the arguments. */
+  check(now: number, overdue: readonly number[]): Promise<void> | null;
+  /** Discards what the checks have found. Members may be retried while the wait is not considered. */
+  forget(): void;
+}
+
 /** A sleep, receive or call that has not ended, or a step that waits for its next attempt. */
 export interface OpenWait {
   readonly step: Step;
+  readonly call?: { readonly settling?: Settling };
 }
 
 export interface WaitConditions {
@@ -99,7 +112,7 @@ export function endingsOf<Wait extends OpenWait>(
       if (receives.get(path)?.push(wait) === undefined) receives.set(path, [wait]);
       continue;
     }
-    const ending = step.kind === "call" ? endOfCall(step, log) : endOfSleep(step, conditions.now);
+    const ending = step.kind === "call" ? endOfCall(wait, log) : endOfSleep(step, conditions.now);
     if (ending !== null) endings.push([wait, ending]);
   }
   let oldest: readonly [Wait, Ending] | undefined;
@@ -115,6 +128,7 @@ export function endingsOf<Wait extends OpenWait>(
   }
   endings.sort(([a, first], [b, second]) => first.at - second.at || a.step.started - b.step.started);
   if (oldest !== undefined) precedeOverdueWaits(endings, oldest);
+  for (const group of endings.filter(([, { isUndated }]) => isUndated)) placeUndated(endings, group, oldest);
   const firstResult = endings.findIndex(([{ step }]) => step.kind !== "step");
   const dependent = endings.findIndex(
     ([{ step }, { fields }], at) => at > firstResult && (fields.message !== undefined || step.kind === "step"),
@@ -134,6 +148,27 @@ function precedeOverdueWaits<Entry extends readonly [OpenWait, Ending]>(endings:
       (step.kind === "sleep" || step.kind === "receive") && step.dueAt === step.startedAt && sentAt <= step.startedAt,
   );
   if (overdue >= 0 && overdue < position) endings.splice(overdue, 0, ...endings.splice(position, 1));
+}
+
+/**
+ * A group whose time of settling is unknown follows a message that may have come first, and precedes all timers.
+ * If a timer precedes that message, the message cannot win either way.
+ */
+function placeUndated<Entry extends readonly [OpenWait, Ending]>(
+  endings: Entry[],
+  group: Entry,
+  message?: Entry,
+): void {
+  let position = endings.indexOf(group);
+  endings.splice(position, 1);
+  if (message !== undefined && (message[1].fields.message?.sentAt ?? NEVER) <= group[1].at)
+    position = Math.max(position, endings.indexOf(message) + 1);
+  const timer = endings.findIndex(isTimer);
+  endings.splice(timer < 0 ? position : Math.min(position, timer), 0, group);
+}
+
+export function isTimer([{ step }, { fields }]: readonly [OpenWait, Ending]): boolean {
+  return step.kind === "sleep" || fields.state === "timedOut";
 }
 
 function precedes(ending: Ending, other: Ending, overdue: readonly number[]): boolean {
@@ -195,7 +230,8 @@ function endsOfReceives<Wait extends OpenWait>(
   return [...endings, [taker, { at, fields: { state: "done", value, message }, consumed: [message.path] }]];
 }
 
-function endOfCall(step: Step, log: StepLog): Ending | null {
+function endOfCall({ step, call }: OpenWait, log: StepLog): Ending | null {
+  if (step.awaitsGroup) return call?.settling?.ending ?? null;
   const id = step.child?.id ?? idempotencyKey(step);
   const [path, resultPath] = [PATHS.outcome(id), PATHS.largeResult(id)];
   if (!log.mailboxPaths.has(path)) return null;

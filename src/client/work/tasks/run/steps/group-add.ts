@@ -18,12 +18,23 @@ import type { Step, StepWrites } from "../../format/steps/step-format.ts";
 import { decodeHead, idOfMember, memberAt } from "../../format/task/group-format.ts";
 import { encodeJson } from "../../format/task/record.ts";
 import type { StepLog } from "../log/step-log.ts";
+import type { AddPacer } from "./add-pacer.ts";
 import { type ChildType, whileStoreIsFull } from "./children.ts";
 import { type PackedItems, unpackItems } from "./group-items.ts";
 import type { StepRunner } from "./step-runner.ts";
 
 /** More never fit in one transaction. */
 const MAX_BATCH = 256;
+/** About what the keys of an unfinished member take of the quota, besides its input. */
+const MEMBER_OVERHEAD_BYTES = 800;
+
+interface Target {
+  readonly type: ChildType;
+  /** Its ID. */
+  readonly group: string;
+  readonly pacer: AddPacer;
+  readonly isCancelled: () => boolean;
+}
 
 export function readCursor(log: StepLog, step: Step): AddCursor | undefined {
   const path = cursorPathOf(step);
@@ -50,31 +61,29 @@ export function deleteItems(log: StepLog, step: Step, { chunks }: AddCursor): vo
   log.putAhead(itemPathsOf(step, chunks).map((path) => new Map([[path, null]])));
 }
 
-/** Returns false if the run must stop before all are submitted. */
+/** Returns how many items are submitted. They are fewer than all if the run must stop, or the group is cancelled. */
 export async function submitItems(
   runner: StepRunner,
   step: Step,
   cursor: AddCursor,
-  { type, group }: { readonly type: ChildType; readonly group: string },
-): Promise<boolean> {
+  { type, group, pacer, isCancelled }: Target,
+): Promise<number> {
   let { submitted } = cursor;
-  if (submitted === cursor.count) return true;
+  if (submitted === cursor.count || isCancelled()) return submitted;
   const { log, delivery, typeContext } = runner.parts;
   const { keys } = type.typeContext;
   const chunks = itemPathsOf(step, cursor.chunks);
-  const items = unpackItems(
-    cursorPathOf(step),
-    chunks.map((path) => log.data.get(path)).join(""),
-    delivery.value.labels,
-  );
+  const packed = chunks.map((path) => log.data.get(path)).join("");
+  const items = unpackItems(cursorPathOf(step), packed, delivery.value.labels);
+  const memberBytes = MEMBER_OVERHEAD_BYTES + packed.length / cursor.count;
   if (items.length !== cursor.count) throw malformed(`the items of the step ${JSON.stringify(step.name)}`);
   const parent = { type: typeContext.type, id: delivery.value.id };
   const [head] = await delivery.claim.read(rangeRequest(keys.groupHead(group)));
   let total = head === undefined ? 0 : decodeHead(head).count;
   const writesAfter = (count: number): StepWrites =>
     new Map([[cursorPathOf(step), encodeJson({ ...cursor, submitted: submitted + count })]]);
-  const submitBatch = (): Promise<number> => {
-    const members = items.slice(submitted, submitted + MAX_BATCH).map(({ input, options }, at) => {
+  const submitBatch = (size: number): Promise<number> => {
+    const members = items.slice(submitted, submitted + size).map(({ input, options }, at) => {
       const member = memberAt(group, total + at + 1);
       return { id: idOfMember(member), input, options, write: putOp(keys.members(group, "open") + member.number, "") };
     });
@@ -88,8 +97,12 @@ export async function submitItems(
     }));
   };
   while (submitted < cursor.count) {
-    if (!runner.mayStart || runner.leavesToNextWorker()) return false;
-    const submitting = whileStoreIsFull(runner.parts, submitBatch).then((count) => {
+    const wanted = Math.min(MAX_BATCH, cursor.count - submitted);
+    const size = await pacer.admit({ type: type.typeContext.type, id: group }, wanted, memberBytes);
+    if (!runner.mayStart || isCancelled() || runner.leavesToNextWorker()) break;
+    if (size === 0 && runner.host.runState.isHandingOver) break;
+    if (size === 0) continue;
+    const submitting = whileStoreIsFull(runner.parts, () => submitBatch(size)).then((count) => {
       // A task that fails now archives the log's copy of the cursor.
       if (count > 0) log.onWritten(writesAfter(count));
       return count;
@@ -105,7 +118,8 @@ export async function submitItems(
     }
     submitted += count;
     total += count;
+    pacer.onSubmitted(count * memberBytes);
     runner.host.heartbeat();
   }
-  return true;
+  return submitted;
 }

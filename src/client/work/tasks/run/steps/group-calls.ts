@@ -1,28 +1,30 @@
-/** Implements `task.group`. An `add` is a step, and `settled` is a call whose outcome `../../worker/services/group-waits.ts` reports. */
-import { badValue, invalidArgument } from "../../../../../shared/arguments/check.ts";
+/** Implements `task.group`. `add` and `cancel` are steps, and `settled` is a call, which `group-settling.ts` ends. */
+
+import type { QuorateError } from "../../../../../errors.ts";
+import { badValue, checkOptions, invalidArgument } from "../../../../../shared/arguments/check.ts";
+import * as is from "../../../../../shared/arguments/rules.ts";
 import { byteStringOfText } from "../../../../../shared/wire/byte-string.ts";
-import type { ByteString } from "../../../../../shared/wire/kv.ts";
-import { prefixEnd, putOp, rangeRequest } from "../../../../kv/requests.ts";
+import type { CallOptions } from "../../../../connection/store.ts";
+import { OperationContext } from "../../../../context/operation-context.ts";
+import { putOp } from "../../../../kv/requests.ts";
 import { isRefusal } from "../../../../session/errors.ts";
-import { type AddCursor, cursorPathOf, groupsIn } from "../../format/steps/added-items.ts";
-import { idempotencyKey, PATHS, type Step, stepName } from "../../format/steps/step-format.ts";
-import {
-  type Group,
-  type GroupWait,
-  groupIdOf,
-  groupNameOf,
-  idOfMember,
-  memberAt,
-} from "../../format/task/group-format.ts";
+import { refusal } from "../../format/advice.ts";
+import { type AddCursor, CANCELLED_GROUP, cursorPathOf, groupsIn } from "../../format/steps/added-items.ts";
+import { PATHS, type Step, stepName } from "../../format/steps/step-format.ts";
+import { type Group, groupIdOf, groupNameOf, idOfMember, memberAt } from "../../format/task/group-format.ts";
 import { encodeJson } from "../../format/task/record.ts";
+import { type GroupResult, readResults } from "../../store/steps/group-results.ts";
+import { readHead, stopRequest } from "../../store/steps/groups.ts";
 import type { StepPromise } from "../guesses/step-promise.ts";
 import { COMPLETE } from "../log/completions.ts";
 import type { Call } from "../run-parts.ts";
 import { stepOptionsOf } from "../step-policy.ts";
 import type { RunningStep, TaskGroup, TaskStepOptions } from "../workflow-context.ts";
+import { AddPacer } from "./add-pacer.ts";
 import { type ChildType, childTypeOf } from "./children.ts";
 import { deleteItems, readCursor, storeItems, submitItems } from "./group-add.ts";
 import { packItems } from "./group-items.ts";
+import { GroupSettling } from "./group-settling.ts";
 import type { StepFunction } from "./step-functions.ts";
 import { checkNewStep, checkStep, runAttempts } from "./step-retries.ts";
 import type { StepRunner } from "./step-runner.ts";
@@ -44,12 +46,22 @@ export class GroupCalls {
   #lastSubmission: Promise<unknown> = Promise.resolve();
   /** By name. It includes those whose marker is being written. */
   readonly #groups: Map<string, Group>;
-  /** By the ID of the group: the keys of the waits that earlier runs have written, and that have no report yet. */
-  readonly #storedWaits = new Map<string, Promise<ReadonlySet<ByteString>>>();
+  /** By the ID of the group: its latest submission of items. */
+  readonly #submitting = new Map<string, Promise<unknown>>();
+  /** The IDs of the groups that are cancelled, or about to be. */
+  readonly #cancelled = new Set<string>();
+  readonly #pacer: AddPacer;
+  readonly #settling: GroupSettling;
 
   constructor(runner: StepRunner) {
     this.#runner = runner;
-    this.#groups = new Map(groupsIn(runner.parts.log.data.keys()).map((group) => [groupNameOf(group.id), group]));
+    const { data } = runner.parts.log;
+    this.#groups = new Map(groupsIn(data.keys()).map((group) => [groupNameOf(group.id), group]));
+    for (const { type, id } of this.#groups.values()) {
+      if (data.get(PATHS.children(type, id)) === CANCELLED_GROUP) this.#cancelled.add(id);
+    }
+    this.#pacer = new AddPacer(runner, () => this.#groups.values());
+    this.#settling = new GroupSettling(runner);
   }
 
   group(name: string, type: unknown): TaskGroup<unknown> {
@@ -59,6 +71,8 @@ export class GroupCalls {
     return {
       add: (step, read, options) => this.#add(named, step, read, options),
       settled: () => this.#settled(named),
+      results: (options) => this.#results(named, options),
+      cancel: () => this.#cancel(named),
     } as TaskGroup<unknown>;
   }
 
@@ -67,6 +81,7 @@ export class GroupCalls {
     let options: TaskStepOptions;
     const actions = {
       caller: "group.add",
+      group: named.name,
       resetsAttempts: given?.resetsAttempts,
       check: () => (options = checkStep("group.add", read, given)),
       onMatch: (_: unknown, found: Step | undefined) => this.#checkSameGroup(named, name, found),
@@ -79,7 +94,7 @@ export class GroupCalls {
     return promise;
   }
 
-  /** Fails the task if a deploy has moved a stored `add` to another group, whose counts would lack its members. */
+  /** Fails the task if a deploy has changed the type of a group, or moved a legacy `add` to another, whose counts would lack its members. */
   #checkSameGroup({ name, type }: NamedGroup, add: string, found: Step | undefined): void {
     const { parts, host } = this.#runner;
     if (found === undefined || !parts.log.data.has(cursorPathOf(found))) return;
@@ -103,22 +118,26 @@ export class GroupCalls {
     const runner = this.#runner;
     const { log, delivery, policy, typeContext } = runner.parts;
     const group = await this.#open(named);
-    const submit = async (step: Step, storing: () => Promise<AddCursor> | AddCursor): Promise<void> => {
+    const isCancelled = (): boolean => this.#cancelled.has(group.id);
+    const submit = async (step: Step, storing: () => Promise<AddCursor | null> | AddCursor): Promise<void> => {
       const submission = this.#lastSubmission.then(async () => {
         const cursor = runner.mayStart ? await storing() : null;
-        return (
-          cursor !== null && (await submitItems(runner, step, cursor, { type: named.type, group: group.id })) && cursor
-        );
+        if (cursor === null) return null;
+        const target = { type: named.type, group: group.id, pacer: this.#pacer, isCancelled };
+        const submitting = submitItems(runner, step, cursor, target);
+        this.#submitting.set(group.id, submitting);
+        return { ...cursor, submitted: await submitting };
       });
       this.#lastSubmission = submission.catch(() => undefined);
       const cursor = await submission;
-      if (cursor === false) return;
-      const value = typeContext.codec.encodeBuiltIn(cursor.count);
-      const fields = { state: "done", value, effects: cursor.effects } as const;
+      const isComplete = cursor !== null && cursor.submitted === cursor.count;
+      if (!isComplete && !isCancelled()) return;
       await runner.scheduler.admit(() => {
         if (runner.isClosed) return;
-        deleteItems(log, step, cursor);
-        runner.finish(step, call, { fields, consumed: [] });
+        if (cursor !== null) deleteItems(log, step, cursor);
+        if (!isComplete) return runner.results.failFinally(step, call, addRefused(named.name));
+        const value = typeContext.codec.encodeBuiltIn(cursor.count);
+        runner.finish(step, call, { fields: { state: "done", value, effects: cursor.effects }, consumed: [] });
       });
     };
     const stored = readCursor(log, started);
@@ -126,6 +145,7 @@ export class GroupCalls {
       runner.host.effectList.restore(stored.effects ?? []);
       return await submit({ ...started, dueAt: undefined, error: undefined }, () => stored);
     }
+    if (isCancelled()) return await submit(started, async () => null);
     let items: unknown;
     const run = async (context: RunningStep): Promise<void> => {
       items = await read(Object.assign(context, { [COMPLETE]: refuseCompletion }));
@@ -146,7 +166,7 @@ export class GroupCalls {
         runner.host.effectList.remove(runner.host.effectList.all.filter((each) => effects?.includes(each)));
         return await runner.scheduler.admit(() => runner.results.fail(step, call, error));
       }
-      await submit(step, async () => await storeItems(log, step, await packing, effects));
+      await submit(step, async () => (isCancelled() ? null : await storeItems(log, step, await packing, effects)));
     };
     await runAttempts(runner, started, call, { ...stepOptionsOf(policy, options), run, onReturned });
   }
@@ -154,56 +174,80 @@ export class GroupCalls {
   #settled(named: NamedGroup): Promise<unknown> {
     const runner = this.#runner;
     const checkNew = (): void => {
+      if (this.#cancelled.has(this.#groups.get(named.name)?.id ?? "")) return;
       if (![...this.#adding].some(([promise, name]) => name === named.name && !promise.hasLost)) return;
       throw invalidArgument(
         `group.settled: an add to the group ${JSON.stringify(named.name)} has not finished, so its members would be missed; await each add first`,
       );
     };
-    const start = async (started: Step, call: Call): Promise<void> => {
-      const { log, delivery, typeContext } = runner.parts;
-      const step: Step = { ...started, awaitsGroup: true };
-      const key = idempotencyKey(step);
-      if (!log.mailboxPaths.has(PATHS.outcome(key))) {
-        const group = await this.#open(named);
-        const waitKey = typeContext.keys.groupWait(group.id, key);
-        // A wait is dropped if the group settles while the task has failed.
-        if (started.awaitsGroup && (await this.#storedWaitsOf(group)).has(waitKey)) return runner.wait(step, call);
-        if (!runner.mayStart) return;
-        const wait: GroupWait = { group, id: delivery.value.id, path: PATHS.step(step), key };
-        const put = putOp(waitKey, encodeJson(wait));
-        const writing = log.writeWith(step, (operations) => delivery.write([...operations, put]).then(() => true));
-        runner.trackSubmission(writing);
-        await writing;
-      }
-      runner.wait(step, call);
-    };
-    const actions = { caller: "group.settled", check: () => undefined, checkNew, start };
+    const start = async (step: Step, call: Call): Promise<void> =>
+      await this.#settling.wait(await this.#open(named), step, call);
+    const actions = { caller: "group.settled", check: () => undefined, checkNew, start, delaysWaits: true };
     return runner.call("call", `settled: ${named.name}`, actions);
   }
 
-  /** Takes one request, because each call that has lost a race leaves a wait. */
-  #storedWaitsOf({ id }: Group): Promise<ReadonlySet<ByteString>> {
-    const { delivery, typeContext } = this.#runner.parts;
-    const prefix = typeContext.keys.waitsFor(id);
-    const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), keysOnly: true });
-    const waits =
-      this.#storedWaits.get(id) ?? delivery.claim.read(request).then((kvs) => new Set(kvs.map(({ key }) => key)));
-    this.#storedWaits.set(id, waits);
-    return waits;
+  async *#results(named: NamedGroup, options?: CallOptions): AsyncGenerator<GroupResult<unknown>, void, undefined> {
+    const { functions, parts } = this.#runner;
+    const checked = checkOptions("group.results", options, is.CALL);
+    if (!functions.mayBeCaller) {
+      throw invalidArgument(
+        `group.results: a replay could read other results from the group ${JSON.stringify(named.name)}; read them inside task.step(), and return what you need of them`,
+      );
+    }
+    using ctx = new OperationContext(parts.typeContext.store.clock, { signal: parts.delivery.signal, ...checked });
+    yield* readResults(named.type.typeContext, this.#groupOf(named).id, ctx);
+  }
+
+  #cancel(named: NamedGroup): Promise<unknown> {
+    const runner = this.#runner;
+    const start = async (step: Step, call: Call): Promise<void> => {
+      const group = await this.#open(named);
+      const run = (): Promise<void> => {
+        const stopping = this.#stop(group, named.type);
+        runner.trackSubmission(stopping);
+        // The handler must not take an unknown outcome for a failure. The next run repeats the step.
+        stopping.catch((error: unknown) => runner.isClosed || runner.onError(error));
+        return stopping;
+      };
+      await runAttempts(runner, step, call, { run, attempts: 1 });
+    };
+    return runner.call("step", named.name, { caller: "group.cancel", check: () => undefined, start }, "cancel group");
+  }
+
+  /** Writes the marker, the head and the stop at once, after the last batch of members. */
+  async #stop(group: Group, { typeContext }: ChildType): Promise<void> {
+    const { log, delivery } = this.#runner.parts;
+    this.#cancelled.add(group.id);
+    await Promise.allSettled([this.#submitting.get(group.id)]);
+    const head = await readHead(typeContext, group.id, { signal: delivery.signal });
+    const marker = new Map([[PATHS.children(group.type, group.id), CANCELLED_GROUP]]);
+    const key = typeContext.keys.groupHead(group.id);
+    await delivery.write([
+      ...log.operationsOf(marker),
+      ...(head === undefined ? [] : [putOp(key, encodeJson({ ...head, isCancelled: true }))]),
+      { type: "txn", request: stopRequest(group) },
+    ]);
+    log.onWritten(marker);
+  }
+
+  /** @throws QuorateError `INVALID_ARGUMENT` */
+  #groupOf({ name, type: { typeContext } }: NamedGroup): Group {
+    const group = this.#groups.get(name) ?? { type: typeContext.type, id: groupIdOf(this.#runner.parts.log.run, name) };
+    if (group.type === typeContext.type) return group;
+    const types = `${JSON.stringify(group.type)}, not ${JSON.stringify(typeContext.type)}`;
+    throw invalidArgument(
+      `task.group(${JSON.stringify(name)}): its members have the type ${types}; use another name for each type`,
+    );
   }
 
   /**
    * Returns the group of this name, once the task has its marker.
    * @throws QuorateError `INVALID_ARGUMENT`, which fails the task
    */
-  async #open({ name, type: { typeContext } }: NamedGroup): Promise<Group> {
+  async #open(named: NamedGroup): Promise<Group> {
     const { log } = this.#runner.parts;
+    const [{ name }, group] = [named, this.#groupOf(named)];
     const subject = `task.group(${JSON.stringify(name)})`;
-    const group = this.#groups.get(name) ?? { type: typeContext.type, id: groupIdOf(log.run, name) };
-    if (group.type !== typeContext.type) {
-      const types = `${JSON.stringify(group.type)}, not ${JSON.stringify(typeContext.type)}`;
-      throw invalidArgument(`${subject}: its members have the type ${types}; use another name for each type`);
-    }
     if (!this.#groups.has(name) && this.#groups.size >= MAX_GROUPS)
       throw invalidArgument(`${subject}: a task has at most ${MAX_GROUPS} groups; run each job in a child task`);
     this.#groups.set(name, group);
@@ -215,4 +259,10 @@ export class GroupCalls {
 
 function refuseCompletion(): never {
   throw invalidArgument("group.add: an SQL transaction cannot complete this step; return the items from its function");
+}
+
+function addRefused(group: string): QuorateError {
+  return refusal(
+    () => `group.add: the group ${JSON.stringify(group)} is cancelled; add further members to a new group`,
+  );
 }

@@ -2,6 +2,7 @@
 
 import { runRefused, sharedName, uncertainOwner } from "../../format/ambiguity.ts";
 import { stepAbandoned } from "../../format/errors.ts";
+import { sharedNameOf } from "../../format/steps/added-items.ts";
 import { decodeItem, PATHS, type Step, type StepIdentity } from "../../format/steps/step-format.ts";
 import type { Call, StepHost, StepRunnerParts } from "../run-parts.ts";
 import type { Scheduler } from "../scheduler.ts";
@@ -22,14 +23,14 @@ export interface RefusalsParts {
 
 export class Refusals {
   readonly #run: RefusalsParts;
-  /** The steps that a retry has kept although they followed the failure, by kind and name. */
+  /** The steps that a retry has kept although they followed the failure, by `sharedNameOf`. */
   readonly #kept: ReadonlyMap<string, Step>;
   readonly #receives = new Map<StepIdentity, Call>();
 
   constructor(run: RefusalsParts) {
     this.#run = run;
     const kept = run.parts.log.loaded.filter(({ wasKept, digest }) => wasKept && digest === undefined);
-    this.#kept = new Map(kept.map((step) => [`${step.kind} ${step.name}`, step]));
+    this.#kept = new Map(kept.map((step) => [sharedNameOf(step), step]));
   }
 
   /**
@@ -78,7 +79,10 @@ export class Refusals {
   /** Ends the run if a kept step turns out to share its name. The retry could check only the calls that were stored. */
   onCall(identity: StepIdentity, call: Call): void {
     if (identity.kind === "receive") this.#receives.set(identity, call);
-    const kept = this.#kept.get(`${identity.kind} ${identity.name}`);
+    if (this.#kept.size === 0) return;
+    // A legacy `add` may be of any group.
+    const { kind, name } = identity;
+    const kept = this.#kept.get(sharedNameOf(identity)) ?? this.#kept.get(sharedNameOf({ kind, name }));
     if (kept === undefined || identity.occurrence === kept.occurrence) return;
     const { log, dryRun } = this.#run.parts;
     const firstFailure = ({ failedAt }: Step): number => failedAt?.[0] ?? Number.MAX_SAFE_INTEGER;

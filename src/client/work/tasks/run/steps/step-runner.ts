@@ -385,7 +385,7 @@ export class StepRunner implements StepCalls {
       (step) => step.name === name && actions.isOtherCall?.(step) === false,
     );
     if (passed !== undefined) return { identity: passed, found: passed };
-    let match = this.replay.match(kind, name, actions.takeOccurrence?.());
+    let match = this.replay.match(kind, name, actions.takeOccurrence?.(), actions.group);
     while (match.found !== undefined && actions.isOtherCall?.(match.found) === true) {
       this.replay.ignore((step) => step === match.found);
       this.#retried?.branches.onPassed(match.found);
@@ -482,7 +482,7 @@ export class StepRunner implements StepCalls {
     call.wasHeld = this.guard.isHolding && !(step.kind === "call" && this.parts.log.data.has(PATHS.step(step)));
     const work = call.wasHeld ? new Promise<void>((release) => this.guard.hold(release, step)).then(check) : check();
     if (call.wasHeld) this.scheduler.wake();
-    if (step.kind === "receive") this.scheduler.whileOpening(work);
+    if (step.kind === "receive" || actions.delaysWaits === true) this.scheduler.whileOpening(work);
     this.scheduler.perform(work);
     this.functions.track(step, call.promise, work);
   }

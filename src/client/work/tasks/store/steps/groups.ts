@@ -1,18 +1,26 @@
 /** Finds, counts and stops the groups of a task; see `../../format/task/group-format.ts`. */
-import type { Compare, RequestOp } from "../../../../../shared/wire/kv.ts";
-import type { Store } from "../../../../connection/store.ts";
+import type { Compare, RequestOp, TxnRequest } from "../../../../../shared/wire/kv.ts";
+import type { CallOptions, Store } from "../../../../connection/store.ts";
 import type { OperationContext } from "../../../../context/operation-context.ts";
 import { getPrefixOp, readNamed } from "../../../../kv/multi-read.ts";
-import { getOp, isAbsent, prefixEnd, putOp } from "../../../../kv/requests.ts";
+import { comparison, getOp, isAbsent, prefixEnd, putOp } from "../../../../kv/requests.ts";
 import { keysOf } from "../../format/child-outcome.ts";
 import { groupsIn } from "../../format/steps/added-items.ts";
 import { PATHS } from "../../format/steps/step-format.ts";
 import { decodeRecord } from "../../format/task/format.ts";
-import { decodeHead, type Group, type GroupCounts } from "../../format/task/group-format.ts";
+import {
+  ALL_DESCENDANTS,
+  decodeHead,
+  type Group,
+  type GroupCounts,
+  type GroupHead,
+} from "../../format/task/group-format.ts";
 import type { MemberState } from "../../format/task/keys.ts";
 import { readFinishedHistory } from "../history.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { readArchive } from "./read-steps.ts";
+
+type Caller = CallOptions | OperationContext;
 
 export const NO_MEMBERS: GroupCounts = { total: 0, unfinished: 0, done: 0, failed: 0, cancelled: 0 };
 
@@ -39,8 +47,18 @@ export async function readGroups(
   }
 }
 
+/** @param typeContext that of the members */
+export async function readHead(
+  { store, keys }: TaskTypeContext,
+  group: string,
+  ctx: Caller,
+): Promise<GroupHead | undefined> {
+  const [head] = (await readNamed(store, { head: getOp(keys.groupHead(group)) }, ctx)).head.kvs;
+  return head && decodeHead(head);
+}
+
 /** Takes one request, and reads no member's record. */
-export async function countMembers(store: Store, group: Group, ctx: OperationContext): Promise<GroupCounts> {
+export async function countMembers(store: Store, group: Group, ctx: Caller): Promise<GroupCounts> {
   const keys = keysOf(group);
   const count = (state: MemberState): RequestOp => getPrefixOp(keys.members(group.id, state), { countOnly: true });
   const reads = {
@@ -57,6 +75,13 @@ export async function countMembers(store: Store, group: Group, ctx: OperationCon
   return { total, unfinished, done: total - unfinished - failed - cancelled, failed, cancelled };
 }
 
+/** Returns null if a member is unfinished. It then counts none, which would take a large group long. */
+export async function countIfSettled(store: Store, group: Group, ctx: Caller): Promise<GroupCounts | null> {
+  if ((await readNamed(store, { open: unfinishedOp(group) }, ctx)).open.kvs.length > 0) return null;
+  const counts = await countMembers(store, group, ctx);
+  return counts.unfinished === 0 ? counts : null;
+}
+
 /** Reads the keys of some unfinished members, by default the first. */
 export function unfinishedOp(group: Group, options: Parameters<typeof getPrefixOp>[1] = {}): RequestOp {
   return getPrefixOp(keysOf(group).members(group.id, "open"), { keysOnly: true, limit: 1, maxCount: 0, ...options });
@@ -68,8 +93,23 @@ export function isSettled(group: Group): Compare {
   return isAbsent(prefix, prefixEnd(prefix));
 }
 
-/** Makes the workers start no further member, and cancel those that are unfinished. Idempotent. */
-export async function stopGroup(store: Store, group: Group, ctx: OperationContext): Promise<void> {
-  const failure = [putOp(keysOf(group).groupStop(group.id), "")];
-  await ctx.race(store.txn({ compare: [isSettled(group)], success: [], failure }, ctx.callOptions()));
+/**
+ * Makes the workers start no further member, and cancel those that are unfinished. Idempotent.
+ * A settled group gets no stop, which would cancel the members that are retried later.
+ */
+export function stopRequest(group: Group, allDescendants = false): TxnRequest {
+  const key = keysOf(group).groupStop(group.id);
+  const widest = putOp(key, ALL_DESCENDANTS);
+  const compare = [comparison(key, { value: ALL_DESCENDANTS })];
+  const put: RequestOp = { type: "txn", request: { compare, success: [widest], failure: [putOp(key, "")] } };
+  return { compare: [isSettled(group)], success: [], failure: [allDescendants ? widest : put] };
+}
+
+export async function stopGroup(
+  store: Store,
+  group: Group,
+  ctx: OperationContext,
+  allDescendants = false,
+): Promise<void> {
+  await ctx.race(store.txn(stopRequest(group, allDescendants), ctx.callOptions()));
 }

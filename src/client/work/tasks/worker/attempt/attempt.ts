@@ -432,6 +432,10 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     return this.#parts.worker.typeContext.codec.classes;
   }
 
+  get runMs(): number {
+    return this.#parts.worker.limits.runMs;
+  }
+
   get timeoutMs(): number {
     const { runMs, heartbeatMs } = this.#parts.worker.limits;
     return Math.min(runMs, heartbeatMs);

@@ -1,6 +1,8 @@
 /**
  * Looks after the groups whose members have this worker's type. It cancels the members of a stopped group, and deletes the
  * keys of a group once its parent is gone and no member is unfinished. A parent usually expires, which runs no code.
+ *
+ * One worker scans a stopped group in the order of its members. Each worker first cancels those that it runs.
  */
 import type { Scheduled } from "../../../../../environment.ts";
 import type { KeyValue } from "../../../../../shared/wire/kv.ts";
@@ -11,10 +13,10 @@ import { comparison, deleteOp, getOp, prefixRange } from "../../../../kv/request
 import type { FleetView } from "../../../queue/fleet/fleet-view.ts";
 import { batchesOf, changeKeys } from "../../../storage/bulk.ts";
 import { scanRange } from "../../admin/listing/record-scan.ts";
-import { cancelAllWithDescendants } from "../../admin/repair/cancel-descendants.ts";
+import { cancelAllWithDescendants, cancelLeftByMembers } from "../../admin/repair/cancel-descendants.ts";
 import { repairCounts } from "../../admin/repair/member-counts.ts";
 import { keysOf } from "../../format/child-outcome.ts";
-import { decodeHead, type Group, memberIdAt } from "../../format/task/group-format.ts";
+import { ALL_DESCENDANTS, decodeHead, type Group, memberIdAt, memberOf } from "../../format/task/group-format.ts";
 import type { Signal } from "../../format/task/keys.ts";
 import { CheckLoop } from "../../store/check-loop.ts";
 import type { Section, Service } from "../../store/service.ts";
@@ -38,15 +40,22 @@ export class GroupSweeper implements Service {
   readonly #typeContext: TaskTypeContext;
   readonly #fleet: FleetView;
   readonly #cancellations: CheckLoop;
+  readonly #interruptions: CheckLoop;
   readonly #sweeps: CheckLoop;
   /** By the ID of the group. */
   readonly #stops = new Map<string, Stop>();
   #timer: Scheduled | undefined;
 
-  constructor(typeContext: TaskTypeContext, fleet: FleetView) {
+  /** @param running returns the IDs of the tasks whose handlers this worker runs */
+  constructor(typeContext: TaskTypeContext, fleet: FleetView, running: () => Iterable<string>) {
     this.#typeContext = typeContext;
     this.#fleet = fleet;
     this.#cancellations = new CheckLoop(typeContext, "cancel a group", (id, ctx) => this.#cancel(id, ctx));
+    this.#interruptions = new CheckLoop(typeContext, "cancel a group's running members", async (id, ctx) => {
+      const ids = [...running()].filter((each) => memberOf(each)?.group === id);
+      await this.#cancelMembers(id, ids, ctx);
+      return false;
+    });
     const sweep = (_: string, ctx: OperationContext): Promise<boolean> => this.#sweep(ctx);
     this.#sweeps = new CheckLoop(typeContext, "delete finished groups", sweep, { isBackground: true });
   }
@@ -59,7 +68,13 @@ export class GroupSweeper implements Service {
     if (!exists) return void this.#stops.delete(signal.group);
     const stop: Stop = { kv, timer: undefined };
     this.#stops.set(signal.group, stop);
+    this.interrupt(signal.group);
     this.#schedule(signal.group, stop);
+  }
+
+  /** Cancels the members of a stopped group that this worker runs. */
+  interrupt(group: string): void {
+    this.#interruptions.notify(group);
   }
 
   onFleetChange(): void {
@@ -73,6 +88,7 @@ export class GroupSweeper implements Service {
 
   close(): void {
     this.#cancellations.close();
+    this.#interruptions.close();
     this.#sweeps.close();
     this.#timer?.cancel();
     this.reset();
@@ -99,20 +115,31 @@ export class GroupSweeper implements Service {
     const scan = scanRange(typeContext.store, prefixRange(prefix), { keysOnly: true }, () => ctx.callOptions());
     for await (const { kvs } of scan) {
       const ids = kvs.map(({ key }) => memberIdAt(id, key));
-      for (const batch of batchesOf(ids, TASKS_PER_CHANGE)) {
-        if (!this.#stops.has(id)) return false;
-        await cancelAllWithDescendants(
-          typeContext,
-          batch,
-          () => true,
-          ctx,
-          async (task) => task,
-        );
-      }
+      await this.#cancelMembers(id, ids, ctx);
+      if (!this.#stops.has(id)) return false;
+    }
+    if (stop.value === ALL_DESCENDANTS) {
+      // The client that wrote the stop has missed the members that have finished since.
+      const denied = await cancelLeftByMembers(typeContext, id, ctx);
+      const problem = `it may not cancel descendants of type ${denied.map((type) => JSON.stringify(type)).join(", ")}`;
+      if (denied.length > 0) this.#cancellations.warn(new Error(problem), "repeat cancel() on a client that may");
     }
     const compare = [comparison(stop.key, { modRevision: stop.modRevision })];
     await commit(typeContext, [{ compare, success: [deleteOp(stop.key)], wakeKeys: [] }], ctx);
     return false;
+  }
+
+  async #cancelMembers(group: string, ids: readonly string[], ctx: OperationContext): Promise<void> {
+    for (const batch of batchesOf(ids, TASKS_PER_CHANGE)) {
+      if (!this.#stops.has(group)) return;
+      await cancelAllWithDescendants(
+        this.#typeContext,
+        batch,
+        () => true,
+        ctx,
+        async (task) => task,
+      );
+    }
   }
 
   async #sweep(ctx: OperationContext): Promise<boolean> {

@@ -4,6 +4,7 @@
  * The members announce nothing. The worker that ranks first for a group watches the key of its last unfinished member,
  * as the waiter for a lock does, and looks for another when that is deleted. If there is none, it reports the counts to
  * the mailbox, like the outcome of a child. Later ranks only poll, and ever less often.
+ * Only a worker that has watched the group settle knows when that was. Any other marks its report as undated.
  */
 import type { Scheduled } from "../../../../../environment.ts";
 import { type ByteString, type KeyValue, SortOrder } from "../../../../../shared/wire/kv.ts";
@@ -13,6 +14,7 @@ import { comparison, deleteOp, putOp } from "../../../../kv/requests.ts";
 import type { FleetView } from "../../../queue/fleet/fleet-view.ts";
 import { type ConditionalWrite, commitEach } from "../../../storage/bulk.ts";
 import { repairCounts } from "../../admin/repair/member-counts.ts";
+import type { GroupReport } from "../../format/steps/added-items.ts";
 import { encodeItem, PATHS } from "../../format/steps/step-format.ts";
 import { isOpenAt } from "../../format/task/format.ts";
 import { decodeWait, type Group, type GroupCounts } from "../../format/task/group-format.ts";
@@ -32,6 +34,8 @@ interface Awaited {
   /** This worker's, when it last checked the group or set the timer. */
   rank: number;
   isPollDue: boolean;
+  /** Whether its watch has just seen a member end. */
+  hasSeenEnd: boolean;
   timer: Scheduled | undefined;
   watching: AbortController | undefined;
 }
@@ -57,6 +61,7 @@ export class GroupWaits implements Service {
       waits: new Map(),
       rank: 0,
       isPollDue: false,
+      hasSeenEnd: false,
       timer: undefined,
       watching: undefined,
     };
@@ -116,12 +121,13 @@ export class GroupWaits implements Service {
     const { last, revision } = await readNamed(store, read, ctx);
     if (last.kvs[0] !== undefined) {
       awaited.watching?.abort();
+      awaited.hasSeenEnd = false;
       if (awaited.rank === 0 && this.#awaited.get(id) === awaited) this.#watch(id, awaited, last.kvs[0].key, revision);
       return false;
     }
     const counts = await countMembers(store, group, ctx);
     if (counts.unfinished > 0) return true;
-    const reports = waits.map((wait) => this.#reportOf(wait, group, counts));
+    const reports = waits.map((wait) => this.#reportOf(wait, group, counts, awaited.hasSeenEnd));
     const results = await Array.fromAsync(commitEach(store, reports, ctx));
     return results.some(([, isApplied]) => !isApplied);
   }
@@ -134,7 +140,9 @@ export class GroupWaits implements Service {
     const untilDeleted = async (): Promise<void> => {
       const request = { key, rangeEnd: "", startRevision: revision + 1, prevKv: false, progress: false };
       for await (const { events } of store.watch({ ...request, without: ["put"] }, { signal })) {
-        if (events.length > 0) return;
+        if (events.length === 0) continue;
+        awaited.hasSeenEnd = true;
+        return;
       }
     };
     const checkAfter = (delayMs: number): void => {
@@ -150,11 +158,13 @@ export class GroupWaits implements Service {
   }
 
   /** A task that has failed, or has moved on, gets nothing. A run that still needs the counts writes its wait again. */
-  #reportOf(wait: KeyValue, group: Group, counts: GroupCounts): ConditionalWrite {
+  #reportOf(wait: KeyValue, group: Group, counts: GroupCounts, isDated: boolean): ConditionalWrite {
     const { keys, codec, store } = this.#typeContext;
     const { id, path, key } = decodeWait(wait);
     const root = keys.steps(id);
-    const outcome = { at: store.clock.wallClock(), value: codec.encodeBuiltIn(counts) };
+    // A legacy run takes the counts from the report.
+    const value = codec.encodeBuiltIn(counts);
+    const outcome: GroupReport = { at: store.clock.wallClock(), isUndated: isDated ? undefined : true, value };
     const ifWaiting = {
       compare: [isOpenAt(keys.record(id)), comparison(root + path, { modRevision: 0 }, ">")],
       success: [putOp(root + PATHS.outcome(key), encodeItem(outcome)), putOp(keys.resumeNotice(id), "")],

@@ -20,12 +20,14 @@ import { hasEnded, removal } from "../../admin/changes/remove.ts";
 import { countTasks } from "../../admin/listing/counts.ts";
 import { recordPrefix, scanRange } from "../../admin/listing/record-scan.ts";
 import { decodeBlocked } from "../../format/task/format.ts";
+import { type GroupHead, memberOf } from "../../format/task/group-format.ts";
 import { TaskKeys } from "../../format/task/keys.ts";
 import type { TaskReference } from "../../format/task/record.ts";
 import { CheckLoop } from "../../store/check-loop.ts";
 import { readFinishedHistory } from "../../store/history.ts";
 import type { KeepLatest } from "../../store/options/options.ts";
 import type { Service } from "../../store/service.ts";
+import { readHead } from "../../store/steps/groups.ts";
 import { changeTasks, TASKS_PER_CHANGE, type TaskChange } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 
@@ -137,10 +139,21 @@ async function removeAll(
   ctx: OperationContext,
 ): Promise<void> {
   const parents = new Map<string, Promise<boolean>>();
+  const heads = new Map<string, Promise<GroupHead | undefined>>();
+  const headOf = (group: string): Promise<GroupHead | undefined> => {
+    const head = heads.get(group) ?? readHead(typeContext, group, ctx);
+    heads.set(group, head);
+    return head;
+  };
   const change: TaskChange = async (task) => {
     const { id, record, recordKv } = task;
     if (record.state === "open" || recordKv.modRevision !== revisions.get(id)) return null;
-    const { parent } = await readFinishedHistory(typeContext, id, record, ctx);
+    // Done members are deleted, or a large job would defeat the limit.
+    const group = record.state === "failed" ? memberOf(id)?.group : undefined;
+    const parent =
+      group === undefined
+        ? (await readFinishedHistory(typeContext, id, record, ctx)).parent
+        : (await headOf(group))?.parent;
     if (parent !== undefined) {
       const key = JSON.stringify(parent);
       const ended = parents.get(key) ?? hasEnded(typeContext, parent, ctx);

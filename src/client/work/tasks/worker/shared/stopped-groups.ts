@@ -9,6 +9,12 @@ export class StoppedGroups implements Service {
   readonly #ids = new Set<string>();
   /** Null while the view is complete. */
   #listing: PromiseWithResolvers<void> | null = Promise.withResolvers();
+  /** Called when a handler starts although its group is stopped, as that of a member with cleanup steps does. */
+  onStartedIn: ((group: string) => void) | undefined;
+
+  onStart(taskId: string): void {
+    if (this.hasMember(taskId)) this.onStartedIn?.(memberOf(taskId)?.group ?? "");
+  }
 
   hasMember(taskId: string): boolean {
     return this.#ids.size > 0 && this.#ids.has(memberOf(taskId)?.group ?? "");
