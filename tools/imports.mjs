@@ -22,8 +22,6 @@ const TASKS = "src/client/work/tasks";
 const FRONT_END = `^src/(${FRONT_ENDS.join("|")})/`;
 /** The members through which a public handle reaches a type's keys and formats without an import. */
 const TYPE_INTERNALS = /\b(typeContext|childType)\b/;
-/** Files that do not use the operator layer yet. Add none. */
-const PENDING = ["src/dashboard/routes/pauses.ts", "src/dashboard/routes/task-changes.ts"];
 const NEST = "node_modules/@nestjs/";
 const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
 
@@ -64,7 +62,7 @@ export async function checkImports(root) {
     if (hasNoLayer) {
       problems.push(`${file}: its folder has no layer; add it to tools/layers.mjs`);
     }
-    if (new RegExp(FRONT_END).test(file) && !isTestCode(file) && !PENDING.includes(file)) {
+    if (new RegExp(FRONT_END).test(file) && !isTestCode(file)) {
       const [name] = TYPE_INTERNALS.exec(readFileSync(join(root, file), "utf8")) ?? [];
       if (name !== undefined) problems.push(`${file}: it uses ${name}; move that code to src/client/work/operations/`);
     }
@@ -140,7 +138,7 @@ function rules() {
     ),
     forbidden(
       "work-entries",
-      { path: FRONT_END, pathNot: [TEST_CODE, ...PENDING] },
+      { path: FRONT_END, pathNot: TEST_CODE },
       { path: "^src/client/work/", pathNot: workEntries },
     ),
     ...inOrder("task-folders", TASKS, TASK_LAYERS.flat()),

@@ -1,6 +1,6 @@
 /** Tells the pause of a queue or task type from a later one, so that Resume does not end a pause that it has not shown. */
-import { rangeRequest } from "../../client/kv/requests.ts";
-import type { Layout } from "../../client/work/queue/store/layout.ts";
+
+import { pauseRevisionOf } from "../../client/work/operations.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { Context } from "../route.ts";
@@ -19,17 +19,13 @@ export const PAUSE_CHANGE: Spec<PauseChange> = {
   pauseRevision: required(is.revision),
 };
 
-export async function readPauseRevision(layout: Layout, { q, call }: Context): Promise<number> {
-  return (await q.store.range(rangeRequest(layout.paused), call)).kvs[0]?.modRevision ?? 0;
-}
-
 export async function pauseDifference(
+  kind: "task" | "queue",
   name: string,
-  layout: Layout,
   { pauseRevision: shown }: ShownPause,
   context: Context,
 ): Promise<string | undefined> {
-  const current = await readPauseRevision(layout, context);
+  const current = await pauseRevisionOf(kind, name, context);
   if (current === shown) return undefined;
   if (current === 0) return `"${name}" has already been resumed`;
   return shown === 0 ? `"${name}" has already been paused` : `"${name}" was paused again since it was shown`;

@@ -22,7 +22,7 @@ export const getQueue: Query<{ name: string }, QueueRow> = query({ name: require
 
 export const setQueuePaused: Action<{ name: string } & PauseChange, null> = action(
   { name: required(is.text), ...PAUSE_CHANGE },
-  (shown, context) => pauseDifference(shown.name, context.q.queue(shown.name).layout, shown, context),
+  (shown, context) => pauseDifference("queue", shown.name, shown, context),
   async ({ name, paused }, { q, call }) => {
     await (paused ? q.queue(name).pause(call) : q.queue(name).resume(call));
     return null;

@@ -55,8 +55,7 @@ export const runTaskNow: Action<ShownTask & { steps?: boolean }, null> = action(
 
 export const setTaskTypePaused: Action<{ type: string } & PauseChange, null> = action(
   { type: required(is.text), ...PAUSE_CHANGE },
-  ({ type, ...shown }, context) =>
-    pauseDifference(type, context.q.tasks.type(type).childType.typeContext.layout, shown, context),
+  ({ type, ...shown }, context) => pauseDifference("task", type, shown, context),
   async ({ type, paused }, { q, call }) => {
     await (paused ? q.tasks.type(type).pause(call) : q.tasks.type(type).resume(call));
     return null;
