@@ -276,6 +276,7 @@ export type { WorkerInfo, WorkerListOptions, WorkerOutage } from "./client/work/
 export type { CancelAllOptions } from "./client/work/operations/bulk-cancel.ts";
 export type { TaskPurgeOptions } from "./client/work/operations/bulk-remove.ts";
 export type { RetryFailedOptions } from "./client/work/operations/bulk-retry.ts";
+export type { TaskEraseOptions } from "./client/work/operations/erase.ts";
 export type { FailedTasksOptions } from "./client/work/operations/selection.ts";
 export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
 export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
