@@ -12,7 +12,7 @@ const TIMERS = {
 };
 
 const racing =
-  (timer, before = (_) => undefined) =>
+  (timer, before = async (_) => undefined) =>
   async (_, task, rows) => {
     await rows.add("page", () => itemsOf(0, 2));
     await before(task);

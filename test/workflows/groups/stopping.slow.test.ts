@@ -103,7 +103,10 @@ test("a worker cancels the members that it runs before the scan reaches them", a
   startParent();
   await run((await submit()).cancel());
   await world.advance(500);
-  assert.deepEqual(aborted.toSorted(), [500, 501]);
+  assert.deepEqual(
+    aborted.toSorted((a, b) => a - b),
+    [500, 501],
+  );
 });
 
 test("a member with a cleanup that resumes after the stop is cancelled before the scan reaches it", async () => {
