@@ -1,6 +1,6 @@
 /**
  * The intended differences between the latest release and the working tree. Any other difference fails, and so does an
- * entry that no longer occurs. Empty the list after a release.
+ * entry that no longer occurs. After a release, keep only the entries for short waits.
  */
 
 /** One fact that an application observes differently on two versions. */
@@ -17,15 +17,85 @@ export interface Difference {
 type Expected = string | RegExp;
 
 export interface Intended extends Readonly<Record<keyof Difference, Expected>> {
-  readonly part: "workflows" | "values";
-  /** Text from the changelog's newest section: of the upgrade step, or of the "Fixed" line if the old result was wrong. */
+  readonly part: "workflows" | "short waits" | "values";
+  /**
+   * Text of the upgrade step, or of the "Fixed" line if the old result was wrong. It is in the changelog's newest section,
+   * unless the part is "short waits", which compares the tree with itself.
+   */
   readonly changelog: string;
-  /** For workflows: the plan that the failure has printed. The gate runs it, to check that the difference still occurs. */
+  /** Except for values: the plan that the failure has printed. The gate runs it, to check that the difference still occurs. */
   readonly plan?: string;
 }
 
 export const INTENDED: readonly Intended[] = [
   // Workflows
+  {
+    part: "workflows",
+    scenario: /task\.call\(|t\.group\(/,
+    fact: /\.cancelAll\((\{ labels \}|\{ limit \})?\)/,
+    older: /^(?!(.*\n)?task w0: cancelled)/s,
+    newer:
+      /^(?!.*by the library)(result: [1-9]|(.*\n)?task \S+: cancelled|step \S+ with nothing to undo: key 1 succeeds$)/s,
+    changelog: "`cancelAll()` takes a workflow in its short wait for a child",
+    plan: '{"script":[{"kind":"call","label":1,"name":"n1","type":"child","script":[]}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["tasks.cancelAll({ labels })"]}],"shipments":"nowhere"}',
+  },
+  // A task that has lost its key starts neither its first cleanup, nor the step that it would undo.
+  {
+    part: "workflows",
+    scenario: /unique: "finished".*call 1, 0 ms after/s,
+    fact: /cancel/,
+    older: /^step \S+ with nothing to undo: key 1 succeeds$/,
+    newer: /^step \S+ with nothing to undo: \(none\)$/,
+    changelog:
+      "at once, unless the task has cleanups. The replacement of a running or briefly waiting task was dropped",
+    plan: '{"script":[{"kind":"onCancel","label":1,"name":"undo"},{"kind":"step","label":2,"name":"do"}],"calls":[{"label":1,"after":2,"delayMs":0,"actions":["order.cancel()"]}],"unique":"finished"}',
+  },
+  {
+    part: "workflows",
+    scenario: /onCancel/,
+    fact: /cancel/,
+    older: /^step \S+ whose work was repeated: key 1 succeeds$/,
+    newer: /^step \S+ whose work was repeated: key 1 succeeds, succeeds$/,
+    changelog: "A cleanup runs if a loop has repeated its work",
+    plan: '{"script":[{"kind":"onCancel","label":1,"name":"undo"},{"kind":"loop","label":2,"count":2,"body":[{"kind":"step","label":3,"name":"do"},{"kind":"try","label":4,"body":[{"kind":"step","label":5,"name":"n5","fails":"always","error":"nonRetryable"}],"recovery":[]},{"kind":"sleep","label":6,"name":"n6","ms":2500},{"kind":"step","label":7,"name":"undo"}]}],"calls":[{"label":1,"after":6,"isRepeated":true,"delayMs":1000,"actions":["order.cancel()"]}]}',
+  },
+  // Short waits: `older` is without them.
+  {
+    part: "short waits",
+    scenario: /await/,
+    fact: /^\w+\.wake\(\) during a short wait$/,
+    older: "result: true",
+    newer: "result: false",
+    changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
+    plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.wake()"]}]}',
+  },
+  {
+    part: "short waits",
+    scenario: /await/,
+    fact: /^\w+\.purge\(\{ (labels, )?waiting \}\) during a short wait$/,
+    older: /^result: [1-9].*: \(none\)/s,
+    newer: /^result: \d/,
+    changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
+    plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["orders.purge({ waiting })"]}]}',
+  },
+  {
+    part: "short waits",
+    scenario: /await/,
+    fact: /^\w+\.cancelAll\((\{ labels \}|\{ limit \})?\) during a short wait$/,
+    older: /^result: [1-9]|^task \S+: cancelled/m,
+    newer: /^(?!.*by the library)/s,
+    changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
+    plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["orders.cancelAll()"]}]}',
+  },
+  {
+    part: "short waits",
+    scenario: /order\.cancel\(\); order\.remove\(\)/,
+    fact: "order.remove() during a short wait",
+    older: /^result: true/,
+    newer: /^result: false/,
+    changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
+    plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","order.remove()"]}]}',
+  },
   // Values
   {
     part: "values",

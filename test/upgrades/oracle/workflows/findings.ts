@@ -1,0 +1,112 @@
+/** Traces the changes in a scenario to their cause, separates the intended ones, and shrinks the others. */
+import { shrink } from "../../../workflows/generated/shrink.ts";
+import { type Difference, INTENDED, type Intended, reconcile } from "../differences.ts";
+import { type Change, compare, observeOnce, type Pair } from "./compare.ts";
+import { describe, type Scenario } from "./scenario.ts";
+
+/**
+ * `fact` is a cost, or the operator's action that makes the versions differ, or `NO_OPERATOR`. `older` and `newer` have a
+ * line for each fact that has changed, and the action's own outcome is called "result".
+ */
+export interface Finding extends Difference {
+  /** It ends with that action. */
+  readonly plan: Scenario;
+  /** The label of the action's call. */
+  readonly call?: number;
+}
+
+export const NO_OPERATOR = "no operator";
+
+/** Adds the operator's actions one at a time, in the order in which they happened, until the versions differ. */
+export async function findingsOf(pair: Pair, scenario: Scenario): Promise<Finding[]> {
+  const changes = await compare(pair, scenario);
+  if (changes.every(({ isCost }) => isCost))
+    return changes.map(({ name, older, newer }) => ({ ...planned(scenario), fact: name, older, newer }));
+  const observations = [await observeOnce(pair.older, scenario, 0), await observeOnce(pair.newer, scenario, 0)];
+  const actions = [...new Set(observations.flatMap(({ facts }) => [...facts.keys()]))].filter(isAction);
+  for (let count = 0; count < actions.length; count++) {
+    const plan = withActions(scenario, actions.slice(0, count));
+    const earlier = (await compare(pair, plan)).filter(({ isCost }) => !isCost);
+    if (earlier.length > 0) return [await findingOf(pair, plan, actions[count - 1], earlier)];
+  }
+  return [await findingOf(pair, scenario, actions.at(-1), changes)];
+}
+
+function isAction(name: string): boolean {
+  return name.startsWith("call ");
+}
+
+/** @param names of facts, such as "call 2.1: order.wake()" */
+function withActions(scenario: Scenario, names: readonly string[]): Scenario {
+  const calls = scenario.calls?.flatMap((call) => {
+    const count = names.filter((name) => name.startsWith(`call ${call.label}.`)).length;
+    return count === 0 ? [] : [{ ...call, actions: call.actions.slice(0, count) }];
+  });
+  return { ...scenario, calls };
+}
+
+function planned(plan: Scenario): Pick<Finding, "plan" | "scenario"> {
+  return { plan, scenario: describe(plan) };
+}
+
+async function findingOf(pair: Pair, plan: Scenario, action: string | undefined, changes: Change[]): Promise<Finding> {
+  const observations = [await observeOnce(pair.older, plan, 0), await observeOnce(pair.newer, plan, 0)];
+  const noted = (name: string): string =>
+    [name, observations.map(({ notes }) => notes.get(name)).find(Boolean)].join(" ").trim();
+  const lines = (side: "older" | "newer"): string =>
+    changes.map((each) => `${each.name === action ? "result" : noted(each.name)}: ${each[side]}`).join("\n");
+  const [, call, fact = NO_OPERATOR] = /^call (\d+)\S+ (.*)/.exec(noted(action ?? "")) ?? [];
+  return { ...planned(plan), fact, older: lines("older"), newer: lines("newer"), ...(call && { call: Number(call) }) };
+}
+
+/** A call with an intended difference is dropped, and the rest of the scenario is compared again. */
+export async function findUnlisted(
+  pair: Pair,
+  scenario: Scenario,
+  intended: readonly Intended[] = INTENDED,
+): Promise<Finding | undefined> {
+  const findings = await findingsOf(pair, scenario);
+  const [unlisted] = reconcile(pair.part, findings, intended).unlisted as Finding[];
+  if (unlisted || findings[0]?.call === undefined) return unlisted;
+  const calls = scenario.calls?.filter(({ label }) => label !== findings[0].call);
+  return await findUnlisted(pair, { ...scenario, calls }, intended);
+}
+
+/** The cause of a finding, and how the first workflow ends on each version. Shrinking keeps it. */
+export function kindOf({ fact, older, newer }: Finding): string {
+  const ends = [older, newer].map((lines) => /^task w0: (\S+)/m.exec(lines)?.[1]);
+  const skipsWork = /^step \S+ whose work was repeated.*$/.test(older)
+    ? ", with a cleanup whose work was repeated"
+    : "";
+  return `${fact}${ends[0] === ends[1] ? "" : `: ${ends.join(" becomes ")}`}${skipsWork}`;
+}
+
+/** Returns an unlisted finding of the same kind, from whose scenario no single part can be removed. */
+export async function shrunk(pair: Pair, finding: Finding, intended: readonly Intended[] = INTENDED): Promise<Finding> {
+  let smallest = finding;
+  const fails = async (scenario: Scenario): Promise<boolean> => {
+    if (scenario.calls?.some(({ delayMs, actions }) => delayMs === undefined || actions === undefined)) return false;
+    const unlisted = reconcile(pair.part, await findingsOf(pair, scenario), intended).unlisted as Finding[];
+    const same = unlisted.find((each) => kindOf(each) === kindOf(finding));
+    smallest = same ?? smallest;
+    return same !== undefined;
+  };
+  // Fewer workflows make every later candidate cheaper.
+  for (let step = smallest.plan.copies ?? 0; step > 0; step >>= 1) {
+    const { copies = 1 } = smallest.plan;
+    if (copies > 1) await fails({ ...smallest.plan, copies: Math.max(1, copies - step) });
+  }
+  await shrink(smallest.plan, fails);
+  return smallest;
+}
+
+export function report({ older, newer }: Pair, finding: Finding): string {
+  const indented = (lines: string): string => lines.replace(/^/gm, "  ");
+  return [
+    kindOf(finding),
+    `On ${older.name}:\n${indented(finding.older)}`,
+    `On ${newer.name}:\n${indented(finding.newer)}`,
+    finding.scenario,
+    `// plan: ${JSON.stringify(finding.plan)}`,
+  ].join("\n");
+}

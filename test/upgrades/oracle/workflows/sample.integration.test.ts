@@ -1,0 +1,44 @@
+/** The gate's sample of search.search.test.ts, and checks of the application and of the intended differences. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { TREE } from "../../deployments/version.ts";
+import { covers, INTENDED } from "../differences.ts";
+import { observeOnce } from "./compare.ts";
+import { findingsOf, report } from "./findings.ts";
+import { scenarioOf } from "./scenario.ts";
+import { defineSearch, loadPairs, skipReason } from "./search.ts";
+import { loadVersion } from "./version.ts";
+
+const SEEDS = Array.from({ length: 160 }, (_, index) => index + 1);
+
+defineSearch(SEEDS);
+
+for (const entry of INTENDED.filter(({ part }) => part !== "values")) {
+  test(`${entry.part} still differ at ${entry.fact}`, { skip: skipReason() }, async () => {
+    const pair = (await loadPairs()).find(({ part }) => part === entry.part);
+    const findings = await findingsOf(pair, JSON.parse(entry.plan ?? assert.fail("the entry needs a plan")));
+    const found = findings.map((each) => report(pair, each)).join("\n") || "no difference";
+    assert.ok(
+      findings.some((each) => covers(entry, each)),
+      `Delete or correct the entry in differences.ts, because its plan gives ${found}`,
+    );
+  });
+}
+
+// A mistake in the application would fail its tasks on both versions, and hide every difference.
+test("the application's tasks reach every end, and few fail for a reason that it has not injected", async () => {
+  const tree = await loadVersion(TREE);
+  const ends: string[] = [];
+  for (const scenario of SEEDS.slice(0, 60).map((seed) => scenarioOf(seed))) {
+    if (scenario.concurrency !== undefined) continue;
+    const { facts } = await observeOnce(tree, scenario, 0);
+    assert.equal(facts.get("scenario"), undefined);
+    for (const [name, value] of facts) {
+      if (name.startsWith("task ")) ends.push(value);
+      else assert.doesNotMatch(value, /Error|INVALID_ARGUMENT|does not return/, name);
+    }
+  }
+  const count = (start: string): number => ends.filter((end) => end.startsWith(start)).length;
+  for (const end of ["done", "cancelled", "suspended", "failed injected"]) assert.ok(count(end) > 2, end);
+  assert.ok(count("failed by the library") < ends.length / 20);
+});
