@@ -4,7 +4,7 @@
  */
 
 import type { Store } from "../../../connection/store.ts";
-import { OperationContext } from "../../../context/operation-context.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import type { KeyRange } from "../../../kv/list-and-watch.ts";
 import { readKeys } from "../../../kv/multi-read.ts";
 import { prefixEnd } from "../../../kv/requests.ts";

@@ -2,7 +2,7 @@
  * Sums up the tasks of a type that failed in the last day. It reads a sample of the newest failed tasks, and takes a larger
  * count from the workers' statistics, so that its cost stops growing at `MAX_COUNT` failed tasks.
  */
-import { OperationContext } from "../../../context/operation-context.ts";
+import type { OperationContext } from "../../../context/operation-context.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../kv/multi-read.ts";
 import { getOp } from "../../../kv/requests.ts";
 import { withoutIds } from "../../../telemetry/attributes.ts";
