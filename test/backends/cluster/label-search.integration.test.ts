@@ -32,7 +32,7 @@ for (const target of ETCD_TARGETS) {
     ] as const) {
       cost.keys = 0;
       assert.equal(await search(), 1);
-      assert.ok(cost.keys <= maxKeys, `${search} read ${cost.keys} keys`);
+      assert.ok(cost.keys <= maxKeys, `read ${cost.keys} keys instead of at most ${maxKeys}`);
     }
   });
 }

@@ -100,7 +100,7 @@ async function outcomeOf(graph, operation: string, user: string, frontEnd: strin
   const { root } = clients;
   const typeOf = (name) => root.tasks.type(`${user}/${id}/${name}`);
   const types = ["a", "b"].map((name) => typeOf(name).name);
-  const cleanups = new Set();
+  const cleanups = new Set<string>();
   let isBroken = true;
   const handler = async ({ name, kind, childType }, task) => {
     task.onCancel("undo", () => void cleanups.add(name));
