@@ -31,6 +31,7 @@ const programs = [
   "dashboard",
   "labels",
   "groups",
+  "reactions",
   "incidents",
   "brokers",
   "transactions",

@@ -345,6 +345,7 @@ export type { StepSelector } from "./client/work/tasks/admin/repair/step-selecto
 export type { PauseKeyOptions } from "./client/work/tasks/all-types.ts";
 export type { TaskStage, TaskState } from "./client/work/tasks/format/stage.ts";
 export type { OutputSource } from "./client/work/tasks/format/steps/output-format.ts";
+export type { EndedTask } from "./client/work/tasks/format/task/ending-notice.ts";
 export type { GroupCounts } from "./client/work/tasks/format/task/group-format.ts";
 export type { TaskLabels } from "./client/work/tasks/format/task/labels.ts";
 export type { TaskLog, TaskLogLine } from "./client/work/tasks/format/task/log-format.ts";
@@ -356,6 +357,7 @@ export type {
   TaskReference,
   TaskWait,
 } from "./client/work/tasks/format/task/record.ts";
+export type { RelayedSubmission } from "./client/work/tasks/format/task/sending-task.ts";
 export type { AttemptFailure, TaskError } from "./client/work/tasks/format/task/task-error.ts";
 export type { TaskInfo } from "./client/work/tasks/format/task/task-info.ts";
 export { type GroupListOptions, type GroupRetryOptions, TaskGroupHandle } from "./client/work/tasks/group-handle.ts";
@@ -376,6 +378,7 @@ export type {
   TaskStepOptions,
 } from "./client/work/tasks/run/workflow-context.ts";
 export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
+export type { TaskDebounceOptions } from "./client/work/tasks/store/options/debounce-options.ts";
 export type { ErrorClass, ListedErrors } from "./client/work/tasks/store/options/error-catalog.ts";
 export type {
   KeepLatest,
@@ -390,6 +393,7 @@ export type {
 export type { KeyOverride } from "./client/work/tasks/store/options/override-format.ts";
 export type { TaskStepDefaults } from "./client/work/tasks/store/options/step-defaults.ts";
 export type { UniqueOptions } from "./client/work/tasks/store/options/unique-options.ts";
+export type { Follower, WhenEnded } from "./client/work/tasks/store/options/when-ended.ts";
 export type { GroupResult } from "./client/work/tasks/store/steps/group-results.ts";
 export type { TaskGuard } from "./client/work/tasks/store/task-context.ts";
 export type { TransactionTasks } from "./client/work/tasks/submitter.ts";

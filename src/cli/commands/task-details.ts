@@ -27,6 +27,10 @@ export function detailRows(details: TaskDetails<unknown>): string[][] {
   }
   for (const { type, id } of details.after) rows.push(["after", escapeText(`${type}=${id}`)]);
   if (details.parent) rows.push(["parent", escapeText(`${details.parent.type}=${details.parent.id}`)]);
+  for (const link of ["follows", "follower", "replaces", "replacedBy"] as const) {
+    const task = details[link];
+    if (task) rows.push([link === "replacedBy" ? "replaced by" : link, escapeText(`${task.type}=${task.id}`)]);
+  }
   const rewinds = [...(details.rewinds ?? [])];
   for (const step of details.steps ?? []) {
     rows.push(...rewinds.splice(0, rewinds.findLastIndex(({ at }) => at <= step.startedAt) + 1).map(rewindRow));

@@ -3,12 +3,12 @@
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { readable } from "../../client/work/display.ts";
 import { debounceOptions, uniqueOptions } from "../../client/work/inputs.ts";
-import type { DebounceOptions, UniqueOptions } from "../../core.ts";
+import type { TaskDebounceOptions, UniqueOptions } from "../../core.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { usageError } from "../failure.ts";
 import { plainRows, printable } from "../format/table.ts";
-import { duration } from "../parse-arguments.ts";
+import { duration, wholeNumber } from "../parse-arguments.ts";
 
 const YEAR_MS = 365 * 86_400_000;
 
@@ -46,12 +46,34 @@ export function addDebounceOptions(command: Command, item: "task" | "message"): 
       longDuration(1),
     )
     .addOption(new Option("--debounce-key <key>", "key for --debounce").conflicts(["id", "idField"]));
+  if (item === "message") return;
+  command
+    .option(
+      "--debounce-max-wait <duration>",
+      "with --debounce: longest delay after the first submission",
+      longDuration(1),
+    )
+    .option(
+      "--collect <max-items>",
+      "with --debounce: append the input, an array, instead of replacing it",
+      wholeNumber(1, 1_000),
+    );
 }
 
-export function debounceOf(command: Command): DebounceOptions | undefined {
+export function debounceOf(command: Command): TaskDebounceOptions | undefined {
   const { debounce: windowMs, debounceKey: key } = command.opts<{ debounce?: number; debounceKey?: string }>();
+  const { debounceMaxWait: maxWaitMs, collect: maxItems } = command.opts<{
+    debounceMaxWait?: number;
+    collect?: number;
+  }>();
+  const collect = maxItems === undefined ? undefined : { maxItems };
   if (windowMs !== undefined && key !== undefined)
-    return debounceOptions({ key, windowMs }, command.name(), "debounce");
+    return {
+      ...debounceOptions({ key, windowMs }, command.name(), "debounce"),
+      ...withoutUndefined({ maxWaitMs, collect }),
+    };
+  if ((maxWaitMs ?? maxItems) !== undefined)
+    throw usageError("--debounce-max-wait and --collect need --debounce and --debounce-key");
   if ((windowMs ?? key) !== undefined) throw usageError("give --debounce and --debounce-key together");
   return undefined;
 }
@@ -61,6 +83,7 @@ export function addUniqueOptions(command: Command): void {
   const until = new Option("--unique-until <when>", "how long the task holds its --unique-key");
   // With --lines, all but the first line would be dropped.
   command.addOption(key.conflicts(["lines", "debounce"])).addOption(until.choices(["started", "finished"]));
+  command.option("--unique-replace", "cancel the task that holds the --unique-key, and take the key");
 }
 
 export function uniqueOf(command: Command): UniqueOptions | undefined {
@@ -68,7 +91,11 @@ export function uniqueOf(command: Command): UniqueOptions | undefined {
     uniqueKey?: string;
     uniqueUntil?: UniqueOptions["until"];
   }>();
-  if (key !== undefined && until !== undefined) return uniqueOptions({ key, until }, command.name(), "unique");
+  const replacing = command.opts<{ uniqueReplace?: true }>().uniqueReplace && ({ onConflict: "replace" } as const);
+  if (replacing && (key === undefined || until !== "finished"))
+    throw usageError("--unique-replace needs --unique-key and --unique-until finished");
+  if (key !== undefined && until !== undefined)
+    return uniqueOptions({ key, until, ...replacing }, command.name(), "unique");
   if ((key ?? until) !== undefined) throw usageError("give --unique-key and --unique-until together");
   return undefined;
 }

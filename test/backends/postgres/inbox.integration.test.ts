@@ -208,7 +208,7 @@ describe("transactional enqueueing", { skip: missing(POSTGRES) || missing(PGBOUN
       for (const [call, message] of [
         [() => tx.submit(type, "1"), /does not match the schema: not a number/],
         [() => tx.submit(type, 1, { priority: 10 }), /priority/],
-        [() => tx.submit(type, 1, { debounce }), /submit after the commit/],
+        [() => tx.submit(type, 1, { debounce, id: "a" }), /cannot be combined with debounce/],
         [() => tx.send(queue, "a", { debounce }), /submit after the commit/],
         [() => tx.submit(type, 1, { id: "a\0" }), /NUL/],
         [() => tx.submit(type, 1, { id: randomText(), key: randomText() }), /shorter name, id or key/],

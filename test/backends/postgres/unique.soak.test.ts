@@ -34,17 +34,4 @@ describe("unique keys", { skip: missing(POSTGRES) }, () => {
       assert.equal(await markers(q), 0);
     }
   });
-
-  test("are refused in a transaction", async (t) => {
-    const { q, transact } = await openSchema(t, server.connectionString);
-    const type = q.tasks.type("t");
-    await transact(async (tx) => {
-      await assert.rejects(tx.submit(type, 1, FINISHED), /not supported in a transaction/);
-      await assert.rejects(
-        tx.submitAll(type, [{ input: 1 }, { input: 2, ...FINISHED }]),
-        /tasks\[1\].* in a transaction/,
-      );
-    });
-    assert.equal((await type.counts()).waiting, 0);
-  });
 });

@@ -200,6 +200,14 @@ export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = 
     for (const type of [first, second]) type.start();
     await handle.result();
   },
+  "Workers with `whenEnded`": async ({ q }) => {
+    const followed = Promise.withResolvers<void>();
+    const follower = q.tasks.define("follower", () => followed.resolve());
+    const type = q.tasks.define("name", () => {}, { whenEnded: { cancelled: follower } });
+    for (const each of [type, follower]) each.start();
+    await (await type.submit(undefined, { delayMs: 600_000 })).cancel();
+    await followed.promise;
+  },
   "Child tasks": async ({ q, background }) => {
     const child = q.tasks.define("child", (n: number) => n);
     const parent = q.tasks.define("parent", (n: number, task) => task.call("call", child, n));

@@ -10,6 +10,7 @@ import type { Sent } from "../../work/queue/send/sender.ts";
 import type { SendOptions } from "../../work/queue/store/send-options.ts";
 import type { TaskMessageSent } from "../../work/tasks/admin/messages/mailbox.ts";
 import type { MessageArguments, MessageName, TaskMessages } from "../../work/tasks/format/task/message-types.ts";
+import type { RelayedSubmission } from "../../work/tasks/format/task/sending-task.ts";
 import { TaskHandle } from "../../work/tasks/handle.ts";
 import type { RunningStep } from "../../work/tasks/run/workflow-context.ts";
 import type { TransactionMessageOptions } from "../../work/tasks/sending-tasks.ts";
@@ -24,6 +25,9 @@ import type { PostgresStore } from "./store/postgres-store.ts";
 
 /** A lock, permit, leadership or multi-lock, a task handler's context, or a received queue message. */
 export type Guardable = Hold | MultiHold | TaskContext | Delivery;
+
+type RelayedOptions = Required<Pick<SubmitOptions, "debounce">> | Required<Pick<SubmitOptions, "unique">>;
+type DirectOptions = { readonly debounce?: never; readonly unique?: never };
 
 /** Quorate's operations in a transaction that the application begins and commits. See `q.inTransaction`. */
 export class InTransaction {
@@ -85,8 +89,19 @@ export class InTransaction {
   }
 
   /**
+   * Submits a task with `debounce` or `unique`, exactly once, if and only if the transaction commits. A worker of the type
+   * makes that submission after the commit, in the order of its key.
+   * @returns the task that makes it, whose result has the ID of the submitted task
+   * @throws QuorateError the errors of the other form, except `QUEUE_FULL`: the submission waits for capacity
+   */
+  submit<In, Out, Parsed = In, Messages extends TaskMessages = TaskMessages>(
+    taskType: TaskType<In, Out, Parsed, Messages>,
+    input: NoInfer<In>,
+    options: SubmitOptions & RelayedOptions,
+  ): Promise<TaskHandle<RelayedSubmission>>;
+  /**
    * Submits a task if and only if the transaction commits. Until then, use the handle only in `after`. It takes the
-   * options of `submit`, except `debounce` and `unique`. A transaction can have any number of tasks and messages.
+   * options of `submit`; `debounce` and `unique` select the other form. A transaction can have any number of tasks and messages.
    *
    * Some checks use one of Quorate's own connections: `maxLength`, very long IDs and keys, `id` above READ COMMITTED,
    * and a queue's first `send`.
@@ -96,7 +111,8 @@ export class InTransaction {
     taskType: TaskType<In, Out, Parsed, Messages>,
     input: NoInfer<In>,
     options?: SubmitOptions,
-  ): Promise<TaskHandle<Out, In, Messages>> {
+  ): Promise<TaskHandle<Out, In, Messages>>;
+  submit(taskType: TaskType<unknown, unknown>, input: unknown, options?: SubmitOptions): Promise<unknown> {
     return this.#enqueuer.submit(this.#client, taskType, input, options);
   }
 
@@ -107,9 +123,32 @@ export class InTransaction {
    */
   submitAll<In, Out, Parsed = In, Messages extends TaskMessages = TaskMessages>(
     taskType: TaskType<In, Out, Parsed, Messages>,
+    tasks: readonly (TaskSubmission<NoInfer<In>> & DirectOptions)[],
+    options?: CallOptions,
+  ): Promise<TaskHandle<Out, In, Messages>[]>;
+  /** With `debounce` or `unique`, each handle is that of the task which makes the submission, as in `submit`. */
+  submitAll<In, Out, Parsed = In, Messages extends TaskMessages = TaskMessages>(
+    taskType: TaskType<In, Out, Parsed, Messages>,
+    tasks: readonly (TaskSubmission<NoInfer<In>> & RelayedOptions)[],
+    options?: CallOptions,
+  ): Promise<TaskHandle<RelayedSubmission>[]>;
+  /** Tasks with and without those options can be mixed. */
+  submitAll<In, Out, Parsed = In, Messages extends TaskMessages = TaskMessages>(
+    taskType: TaskType<In, Out, Parsed, Messages>,
+    tasks: readonly (TaskSubmission<NoInfer<In>> & (DirectOptions | RelayedOptions))[],
+    options?: CallOptions,
+  ): Promise<(TaskHandle<Out, In, Messages> | TaskHandle<RelayedSubmission>)[]>;
+  /** If the type of `tasks` does not show those options, the handles are typed as if they had none. */
+  submitAll<In, Out, Parsed = In, Messages extends TaskMessages = TaskMessages>(
+    taskType: TaskType<In, Out, Parsed, Messages>,
     tasks: readonly TaskSubmission<NoInfer<In>>[],
     options?: CallOptions,
-  ): Promise<TaskHandle<Out, In, Messages>[]> {
+  ): Promise<TaskHandle<Out, In, Messages>[]>;
+  submitAll(
+    taskType: TaskType<unknown, unknown>,
+    tasks: readonly TaskSubmission<unknown>[],
+    options?: CallOptions,
+  ): Promise<unknown> {
     return this.#enqueuer.submitAll(this.#client, taskType, tasks, options);
   }
 

@@ -5,6 +5,7 @@ import { hasCode, OperationContext } from "../../context/operation-context.ts";
 import { rangeRequest } from "../../kv/requests.ts";
 import type { BulkOptions } from "../storage/bulk.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
+import { removeNotices } from "../tasks/admin/changes/ending-notices.ts";
 import { removal, removeMessagesTo, warnOfKeptMessages } from "../tasks/admin/changes/remove.ts";
 import { checkFilter, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
 import { labelSource } from "../tasks/admin/listing/label-index.ts";
@@ -41,7 +42,11 @@ export function checkPurge(options: Partial<TaskPurgeOptions>, now: number): Sel
 }
 
 export async function purgeTasks(typeContext: TaskTypeContext, options: Partial<TaskPurgeOptions>): Promise<number> {
-  return await removeOfType(typeContext, checkPurge(options, typeContext.store.clock.wallClock()));
+  const checked = checkPurge(options, typeContext.store.clock.wallClock());
+  using ctx = new OperationContext(typeContext.store.clock, checked);
+  const removed = await removeOfType(typeContext, checked);
+  await removeNotices([typeContext], checked, ctx);
+  return removed;
 }
 
 /** @param asOf see `Selection` */

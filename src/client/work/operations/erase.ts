@@ -19,6 +19,7 @@ import { type TaskLabels, wantedLabels } from "../tasks/format/task/labels.ts";
 import { readArchive } from "../tasks/store/steps/read-steps.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
 import type { TaskType } from "../tasks/task-type.ts";
+import { holdFollowers } from "./hold-followers.ts";
 
 /** Options of `Tasks.erase`. */
 export interface TaskEraseOptions extends CallOptions {
@@ -49,6 +50,8 @@ export async function erase(store: Store, typeOf: TypeOf, options: TaskEraseOpti
   const all = new AllTypes(store, typeOf);
   using ctx = new OperationContext(store.clock, call);
   const selected = (): CallOptions & { labels: TaskLabels } => ({ ...ctx.callOptions(), labels });
+  const types = await Array.fromAsync(readableNames(store, "task", ctx), (name) => typeOf(name).childType.typeContext);
+  await using _hold = await holdFollowers(store, types, { labels, waitMs }, ctx);
   const deadline = store.clock.now() + waitMs;
   let checkedAt: number;
   // Cancels again in each round, because a task can submit others before it ends.

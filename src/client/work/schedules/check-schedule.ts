@@ -48,6 +48,8 @@ const SCHEDULE: Spec<Record<string, unknown>> = {
       ["startat", "startdate", "endat", "enddate", "limit", "maxruns"].map((key) => [key, USE_BOUNDS]),
     ),
     ...Object.fromEntries(["paused", "pausedat", "enabled", "disabled"].map((key) => [key, USE_PAUSE])),
+    debounce: 'each occurrence is a task with its own ID; use overlap: "skip", or submit from its handler',
+    whenended: "set it in the task type's workers",
   },
 };
 

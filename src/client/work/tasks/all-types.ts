@@ -10,6 +10,7 @@ import { identifier } from "../../kv/names.ts";
 import { type CancelAllOptions, cancelSelected, checkCancelAll } from "../operations/bulk-cancel.ts";
 import { checkPurge, removeSelected, type TaskPurgeOptions } from "../operations/bulk-remove.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
+import { removeNotices } from "./admin/changes/ending-notices.ts";
 import { typesWithCandidates } from "./admin/listing/candidate-types.ts";
 import { checkFilter, FILTER, type Search, type TaskFilter, type TaskScanProgress } from "./admin/listing/filter.ts";
 import { checkCount, LIST, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
@@ -81,7 +82,9 @@ export class AllTypes {
     await moveInbox(this.#store, ctx);
     const types = await this.#types(ctx);
     await removeAllErrorTexts(types, ctx);
-    return await removeSelected(await typesWithCandidates(types, checked.search, ctx), checked, ctx);
+    const removed = await removeSelected(await typesWithCandidates(types, checked.search, ctx), checked, ctx);
+    await removeNotices(types, checked, ctx);
+    return removed;
   }
 
   async pauseKey(key: string, options: PauseKeyOptions | undefined): Promise<string[]> {

@@ -51,8 +51,9 @@ import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
 import { changeOf } from "./store/stored-task.ts";
 import { isKeyMissing } from "./store/task-cipher.ts";
 import { JOB, StoredInput } from "./store/task-codec.ts";
-import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
+import type { Receipt, Submitting, TaskTypeContext } from "./store/type-context.ts";
 import { ciphertextOf } from "./store/value-envelope.ts";
+import { needsRelay, type RelayStaging, relayOf } from "./submitting-tasks.ts";
 
 /** Maximum number of submissions that `submitAll` has in flight. */
 const SUBMIT_BATCH = 1_024;
@@ -67,7 +68,7 @@ export interface TransactionTasks<In, Out, Messages extends TaskMessages = TaskM
 }
 
 /** What a submission commits with: additional operations, or a distributed transaction. */
-type CommitWith = Submitting["extraOps"] | Staging;
+type CommitWith = Submitting["extraOps"] | RelayStaging;
 
 interface CheckedTask {
   readonly input: unknown;
@@ -104,7 +105,10 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     extraOps: CommitWith,
     call = "tasks.submit",
   ): Promise<TaskHandle<Out, In, Messages>> {
-    options = checkSubmission(call, options, !("success" in extraOps), this.#now);
+    options = checkSubmission(call, options, "success" in extraOps ? undefined : extraOps, this.#now);
+    // The relay's input is committed. If the schema refuses it, the task fails.
+    if (input instanceof StoredInput && "receipt" in extraOps)
+      return await this.#submitStored(input.stored, options, extraOps);
     const stored = this.#store(call, input, options);
     if (this.#options.schema !== undefined) await this.#validate(call, stored);
     if (input instanceof StoredInput && "success" in extraOps) return await this.#submitCopy(stored, options, extraOps);
@@ -200,7 +204,7 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     const callOf = (at: number): string => `tasks.submitAll: tasks[${at}]`;
     const checked = tasks.map(({ input, ...own }, at): CheckedTask => {
       const call = callOf(at);
-      own = checkSubmission(call, own, staging !== undefined, this.#now);
+      own = checkSubmission(call, own, staging, this.#now);
       return { own, input: this.#store(call, input, own) };
     });
     for (const [at, task] of checked.entries()) {
@@ -313,11 +317,15 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
       ...origin,
       scheduledAt: "success" in extraOps ? extraOps.scheduledAt : undefined,
     });
-    if (!("success" in extraOps))
-      return new TaskHandle(this.#typeContext, id, await this.#stage(job, options, extraOps));
+    if (!("success" in extraOps)) {
+      if (extraOps.relay === undefined || !needsRelay(options))
+        return new TaskHandle(this.#typeContext, id, await this.#stage(job, options, extraOps));
+      // The overloads of `tx.submit` give this handle its type.
+      return (await extraOps.relay(() => relayOf(this.#typeContext, job, options))) as TaskHandle<Out, In, Messages>;
+    }
     const { debounce, unique } = options;
-    if (unique !== undefined) return await this.#submitUnique(job, { ...options, unique });
-    if (debounce !== undefined) return await this.#debounce(job, { ...options, debounce });
+    if (unique !== undefined) return await this.#submitUnique(job, { ...options, unique }, extraOps.receipt);
+    if (debounce !== undefined) return await this.#debounce(job, { ...options, debounce }, extraOps.receipt);
     // If the ID was in use, the task may be removed before the write below, which would then lack its timeout.
     if (
       queueMs !== undefined &&
@@ -329,10 +337,14 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
     return new TaskHandle(this.#typeContext, id, !isNew);
   }
 
-  async #debounce(job: Job, options: DebouncedSubmission["options"]): Promise<TaskHandle<Out, In, Messages>> {
+  async #debounce(
+    job: Job,
+    options: DebouncedSubmission["options"],
+    receipt: Receipt | undefined,
+  ): Promise<TaskHandle<Out, In, Messages>> {
     const typeContext = this.#typeContext;
     using ctx = clusterContext(typeContext.store, tryOnceIfZeroTimeout(options));
-    const submission = { typeContext, job, options, enqueue: this.#enqueueWithin(ctx), ctx };
+    const submission = { typeContext, job, options, enqueue: this.#enqueueWithin(ctx, receipt), receipt, ctx };
     const { id, isCollapsed } = await (options.debounce.collect === undefined
       ? submitDebounced(submission)
       : submitCollected({ ...submission, validate: (stored) => this.#validate("tasks.submit", stored) }));
@@ -342,20 +354,31 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
   async #submitUnique(
     job: Job,
     options: SubmitOptions & { readonly unique: UniqueOptions },
+    receipt: Receipt | undefined,
   ): Promise<TaskHandle<Out, In, Messages>> {
     using ctx = clusterContext(this.#typeContext.store, tryOnceIfZeroTimeout(options));
-    const holder = await submitUnique(this.#typeContext, job, options, this.#enqueueWithin(ctx), ctx);
+    const holder = await submitUnique({
+      typeContext: this.#typeContext,
+      job,
+      options,
+      enqueue: this.#enqueueWithin(ctx, receipt),
+      receipt,
+      ctx,
+    });
     return new TaskHandle(this.#typeContext, holder ?? job.id, holder !== null);
   }
 
-  #enqueueWithin(ctx: OperationContext): TaskTypeContext["enqueue"] {
+  #enqueueWithin(ctx: OperationContext, receipt: Receipt | undefined): TaskTypeContext["enqueue"] {
     const typeContext = this.#typeContext;
     return async (job, options, submitting) => {
       const writes = (location: MessageLocation): ExtraOps =>
         taskWrites(typeContext, job, options, location, submitting);
-      const isReplacement = submitting.task.record !== null;
+      const isReplacement = submitting.task.record !== null || submitting.needsNoCapacity === true;
       const { dueMs } = submitting;
-      const limits = { ...sendOptions(typeContext, job, options), ...(dueMs !== undefined && { dueMs }) };
+      const limits = {
+        ...sendOptions(typeContext, job, options, receipt !== undefined),
+        ...(dueMs !== undefined && { dueMs }),
+      };
       return !(await this.#queue.sendWithin(ctx, job, limits, writes, isReplacement)).duplicate;
     };
   }
@@ -408,9 +431,14 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
   }
 }
 
-function checkSubmission(call: string, given: SubmitOptions, isInTransaction: boolean, now: number): SubmitOptions {
+function checkSubmission(
+  call: string,
+  given: SubmitOptions,
+  staging: RelayStaging | undefined,
+  now: number,
+): SubmitOptions {
   const options = withDelay(call, checkOptions(call, given, SUBMIT), now);
-  if (isInTransaction) rejectUnique(call, options, "in a transaction");
+  if (staging !== undefined && staging.relay === undefined) rejectUnique(call, options, "in a transaction");
   if (options.debounce !== undefined) rejectUnique(call, options, "with debounce");
   rejectDebounceWithId(call, options);
   checkDebounce(call, options);

@@ -34,7 +34,7 @@ import { type Activity, decodeActivity } from "./format/task/activity.ts";
 import { TaskKeys } from "./format/task/keys.ts";
 import type { DeclaredMessages, TaskMessages } from "./format/task/message-types.ts";
 import type { Job } from "./format/task/record.ts";
-import { type SendingInput, sendingTypeOf } from "./format/task/sending-task.ts";
+import { type SendingInput, sendingTypeOf, submittingTypeOf } from "./format/task/sending-task.ts";
 import { TaskHandle } from "./handle.ts";
 import { type KeyLimitChanges, readLimits, setLimits } from "./limits/set-limits.ts";
 import type { ChildType } from "./run/steps/children.ts";
@@ -50,6 +50,7 @@ import type { Submitting, TaskTypeContext } from "./store/type-context.ts";
 import type { TaskTypeState } from "./store/type-state.ts";
 import { submitAndWait } from "./submit-and-wait.ts";
 import { Submitter, type TransactionTasks } from "./submitter.ts";
+import { type RelayInput, relayHandlerOf } from "./submitting-tasks.ts";
 import type { Handler } from "./worker/attempt/attempt.ts";
 import { attemptRulesOf } from "./worker/attempt/task-message.ts";
 import type { TaskBatchHandler } from "./worker/batch-task.ts";
@@ -102,6 +103,7 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
       hasHiddenPartitions: true,
     };
     const state = stateOf(name);
+    if (options.whenEnded !== undefined) state.whenEnded = options.whenEnded;
     const queueServices: QueueServices = { sessions, writers, stateOf: (layout) => state.queueState(layout) };
     this.#queue = new Queue<Job>(queueServices, name, JOB, limits, owner);
     const { settings, debounces } = this.#queue.state;
@@ -282,7 +284,20 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
     if (this.#submitter.settingsCheck !== null) this.#submitter.settingsCheck.state.hasWorker = true;
     const storeInput = (input: unknown, call: string): Promise<unknown> => this.storeInput(input as In, call);
     const type = { typeContext: this.#typeContext, queue: this.#queue, typeOptions: this.#options, storeInput };
-    return startWorker({ ...type, startSending: () => this.#startSending() }, work, options, isDefinition);
+    return startWorker(
+      { ...type, startSending: (kind) => (kind === "sending" ? this.#startSending() : this.#startRelays()) },
+      work,
+      options,
+      isDefinition,
+    );
+  }
+
+  #startRelays(): TaskWorker {
+    const relays = new TaskType<RelayInput, unknown>(this.#services, submittingTypeOf(this.name), SENDING_OPTIONS);
+    const handler = relayHandlerOf(this.#typeContext, relays.#typeContext, (input, ...rest) =>
+      this.submitWith(input as In, ...rest),
+    );
+    return relays.work(handler, { concurrency: SENDING_CONCURRENCY });
   }
 
   #startSending(): TaskWorker {

@@ -44,7 +44,8 @@ export type { SubmitOptions, TaskCounts, TaskOptions };
 export { TaskType };
 
 /** These outlast a type's tasks and workers, and alone do not make it exist. */
-const SETTINGS_KEYS = /^(?:o\/settings$|g\/format\/|g\/via-sql$|secrets\/)/;
+const SETTINGS_KEYS =
+  /^(?:o\/settings$|g\/format\/|g\/via-(?:sql|submit)$|g\/when-ended(?:$|\/)|ended-checked\/|secrets\/)/;
 
 /** A task type with its handler, as returned by `Tasks.define`. */
 export class TaskDefinition<

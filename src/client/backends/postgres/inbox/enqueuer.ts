@@ -16,10 +16,17 @@ import type { SendOptions } from "../../../work/queue/store/send-options.ts";
 import type { TaskMessageSent } from "../../../work/tasks/admin/messages/mailbox.ts";
 import { TaskKeys } from "../../../work/tasks/format/task/keys.ts";
 import type { TaskMessages } from "../../../work/tasks/format/task/message-types.ts";
-import { type SendingInput, sendingTypeOf } from "../../../work/tasks/format/task/sending-task.ts";
+import {
+  type RelayedSubmission,
+  type SendingInput,
+  sendingTypeOf,
+  submittingTypeOf,
+} from "../../../work/tasks/format/task/sending-task.ts";
 import type { TaskHandle } from "../../../work/tasks/handle.ts";
 import { TransactionMessage, type TransactionMessageOptions } from "../../../work/tasks/sending-tasks.ts";
 import type { SubmitOptions, TaskSubmission } from "../../../work/tasks/store/options/options.ts";
+import type { TaskTypeContext } from "../../../work/tasks/store/type-context.ts";
+import { needsRelay, type RelayStaging } from "../../../work/tasks/submitting-tasks.ts";
 import { TaskType } from "../../../work/tasks/task-type.ts";
 import type { Tasks } from "../../../work/tasks/tasks.ts";
 import { Binding, otherDatabase } from "../binding.ts";
@@ -55,7 +62,7 @@ interface ConnectionState {
   /** The query for the current transaction, while it is in flight. */
   identifying: { readonly binding: Binding; readonly transaction: Promise<Transaction> } | null;
   latest: Transaction | null;
-  /** Messages to tasks are added in the order of their calls, however long their schemas take. */
+  /** Messages to tasks and relays are added in the order of their calls, however long their schemas take. */
   lastMessage: Promise<unknown>;
 }
 
@@ -78,13 +85,19 @@ interface Row {
   readonly writes: string;
 }
 
-type SendingType = TaskType<SendingInput, TaskMessageSent>;
+/** The relays of one call. */
+interface Relays extends Disposable {
+  readonly staging: InboxStaging;
+  readonly relayWith: (add: Staging["add"]) => NonNullable<RelayStaging["relay"]>;
+}
+
+type AnyType = TaskType<unknown, unknown>;
 
 export class Enqueuer {
   readonly #store: PostgresStore;
   readonly #table: InboxTable;
   readonly #mover: Mover;
-  readonly #sendingTypeOf: (name: string) => SendingType;
+  readonly #typeOf: (name: string) => AnyType;
   readonly #messageIds: OrderedIds;
   readonly #states = new WeakMap<SqlClient, ConnectionState>();
 
@@ -92,8 +105,8 @@ export class Enqueuer {
     this.#store = store;
     this.#table = table;
     this.#mover = mover;
-    const sendingTypes = new SharedTable<SendingType>();
-    this.#sendingTypeOf = (name) => sendingTypes.get(name, () => tasks.type(name));
+    const types = new SharedTable<AnyType>();
+    this.#typeOf = (name) => types.get(name, () => tasks.type(name));
     this.#messageIds = new OrderedIds(store);
   }
 
@@ -105,7 +118,14 @@ export class Enqueuer {
   ): Promise<TaskHandle<Out, In, Messages>> {
     checkType("tx.submit", type);
     using call = this.#begin("tx.submit", client, "task", type.name);
-    return await type.joinTransaction(call.stagingFor).submit(input, options);
+    if (!needsRelay(options)) return await type.joinTransaction(call.stagingFor).submit(input, options);
+    const own = call.stagingFor(type.childType.typeContext.store);
+    using relays = this.#beginRelays("tx.submit", client, type.childType.typeContext);
+    const staging = {
+      ...own,
+      relay: relays.relayWith(relays.staging.add),
+    };
+    return await type.joinTransaction(() => staging).submit(input, options);
   }
 
   async submitAll<In, Out, Parsed, Messages extends TaskMessages>(
@@ -117,17 +137,48 @@ export class Enqueuer {
     checkType("tx.submitAll", type);
     using call = this.#begin("tx.submitAll", client, "task", type.name);
     const staging = call.stagingFor(type.childType.typeContext.store);
-    const submissions: Submission[] = [];
-    const add: Staging["add"] = async (...submission) => {
-      submissions.push(submission);
-      return null;
+    const hasRelays = Array.isArray(tasks) && tasks.some(needsRelay);
+    using relays = hasRelays ? this.#beginRelays("tx.submitAll", client, type.childType.typeContext) : undefined;
+    const [submissions, relayed]: [Submission[], Submission[]] = [[], []];
+    const collecting = {
+      ...staging,
+      add: addTo(submissions),
+      ...(relays && { relay: relays.relayWith(addTo(relayed)) }),
     };
-    const handles = await type.stageAll(tasks, options, { ...staging, add });
+    const handles = await type.stageAll(tasks, options, collecting);
+    // Once the others are inserted, no relay may be refused.
+    if (submissions.length > 0) for (const [write] of relayed) encodeWrites(write, "tx.submitAll");
     const earlier = (await staging.addAll(submissions)).values();
+    await relays?.staging.addAll(submissions.length === 0 ? relayed : relayed.map(withoutLimits));
     // A task that is already known to be a duplicate has no submission.
     return handles.map((handle) =>
-      handle.duplicate || earlier.next().value === null ? handle : type.handle(handle.id),
+      handle.type !== type.name || handle.duplicate || earlier.next().value === null ? handle : type.handle(handle.id),
     );
+  }
+
+  /** Takes the call's turn among those whose tasks are ordered, until it is disposed of; see `submitting-tasks.ts`. */
+  #beginRelays(what: string, client: SqlClient, target: TaskTypeContext): Relays {
+    const type = this.#typeOf(submittingTypeOf(target.type));
+    const call = this.#begin(what, client, "task", type.name);
+    const staging = call.stagingFor(target.store);
+    const [state, ended] = [this.#stateOf(client), Promise.withResolvers<void>()];
+    const turn = state.lastMessage;
+    state.lastMessage = turn.then(() => ended.promise);
+    const relayWith: Relays["relayWith"] = (add) => async (prepare) => {
+      const { nowMs } = await turn.then(() => staging.transaction);
+      // The clocks of the clients would not keep the order of their transactions.
+      const messageId = this.#messageIds.nextAt(nowMs);
+      const { input, options } = await prepare();
+      const announce: Staging["add"] = (write, ...rest) =>
+        add({ ...write, wakeKeys: [...write.wakeKeys, target.keys.submittingMarker] }, ...rest);
+      const relays = type.joinTransaction(() => ({ ...staging, add: announce, messageId }));
+      return (await relays.submit(input, options)) as TaskHandle<RelayedSubmission>;
+    };
+    const end = (): void => {
+      ended.resolve();
+      call[Symbol.dispose]();
+    };
+    return { staging, relayWith, [Symbol.dispose]: end };
   }
 
   async send<In, Out>(
@@ -154,7 +205,7 @@ export class Enqueuer {
     options: TransactionMessageOptions | undefined,
   ): Promise<TaskHandle<TaskMessageSent>> {
     const message = new TransactionMessage(typeContext, id, name, value, options);
-    const type = this.#sendingTypeOf(sendingTypeOf(typeContext.type));
+    const type = this.#typeOf(sendingTypeOf(typeContext.type)) as TaskType<SendingInput, TaskMessageSent>;
     using call = this.#begin("tx.send", client, "task", type.name);
     const staging = call.stagingFor(typeContext.store);
     const state = this.#stateOf(client);
@@ -318,6 +369,18 @@ export class Enqueuer {
     await ctx.raceKeepingAlive(this.#table.routes(ctx));
     if (clusterId !== String(identity.id)) throw otherDatabase(what, schema.id);
   }
+}
+
+function addTo(submissions: Submission[]): Staging["add"] {
+  return async (...submission) => {
+    submissions.push(submission);
+    return null;
+  };
+}
+
+/** Returns a submission that its call's timeout and signal no longer stop. */
+function withoutLimits([write, prefix, , ...rest]: Submission): Submission {
+  return [write, prefix, {}, ...rest];
 }
 
 function checkType(what: string, type: unknown): void {

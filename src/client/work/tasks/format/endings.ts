@@ -22,6 +22,7 @@ import type { KeySpace, OptionalKey, Task } from "./stage.ts";
 import { discardRestoredOp } from "./steps/kept-checkpoint.ts";
 import { discardOps } from "./steps/step-archive.ts";
 import type { ChildOutcome } from "./steps/step-format.ts";
+import { followerIdOf, noticeOp } from "./task/ending-notice.ts";
 import { decodeHistory, encodeFinished, encodeHistory, knownHistory } from "./task/format.ts";
 import { recountOps } from "./task/group-format.ts";
 import { encodeLimitKey } from "./task/keys.ts";
@@ -118,8 +119,14 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
     isWhole && labels === event.history.labels
       ? event.history
       : { ...event.history, labels, finishedAt: finishedAt ?? now, stepBytes: archive?.stepBytes };
-  const history = retained(whole, record.state === "failed", open.messageId, putInput);
+  let history = retained(whole, record.state === "failed", open.messageId, putInput);
   const success = deleteUnfinished(space, task, open);
+  const wakeKeys: ByteString[] = [];
+  if (record.state !== "done" && event.follower !== undefined) {
+    history = { ...history, follower: { type: event.follower, id: followerIdOf(event.follower, open.messageId) } };
+    success.push(noticeOp(keys, id, open.messageId, record, { ...history, key: history.key ?? open.key }));
+    wakeKeys.push(keys.endingMarker);
+  }
   success.push(...indexOps(keys, id, labels, undefined, lease));
   success.push(...recountOps(keys, id, record.state, event.history.run !== undefined));
   // A failed task keeps them for a retry.
@@ -161,7 +168,7 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
   return {
     compare: archive?.unchanged ?? [],
     success,
-    wakeKeys: [],
+    wakeKeys,
     chunks,
     parentChunks: report.largeResult,
     attempt,

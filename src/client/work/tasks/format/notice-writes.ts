@@ -1,9 +1,10 @@
 /** The writes of `whenEnded` other than an ending's own; see `task/ending-notice.ts`. */
-import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, KeyValue, LeaseId, RequestOp } from "../../../../shared/wire/kv.ts";
 import { deleteOp, deletePrefixOp, putOp } from "../../../kv/requests.ts";
 import { ENDINGS, type Ending } from "./task/ending-notice.ts";
 import { encodeHistory } from "./task/format.ts";
 import type { TaskKeys } from "./task/keys.ts";
+import type { TaskLabels } from "./task/labels.ts";
 import { encodeJson, type History } from "./task/record.ts";
 
 /** How far the endings have been searched for those without a notice. */
@@ -34,4 +35,9 @@ export function cursorOps(keys: TaskKeys, ending: Ending, cursor: EndingCursor):
 export function unfollowOps(keys: TaskKeys, endings: readonly Ending[]): RequestOp[] {
   const ops = endings.flatMap((each) => [deleteOp(keys.endingCursor(each)), deletePrefixOp(keys.endingNotices(each))]);
   return endings.length === ENDINGS.length ? [...ops, deleteOp(keys.endingMarker)] : ops;
+}
+
+/** Keeps the notices with these labels from becoming followers while the lease lasts. */
+export function holdOp(keys: TaskKeys, labels: TaskLabels, lease: LeaseId): RequestOp {
+  return putOp(keys.endingHolds + lease.toString(16), encodeJson(labels), lease);
 }

@@ -57,6 +57,11 @@ export function freeOnCancelOp(keys: TaskKeys, id: string, location: TaskLocatio
   return freeKeyOp(keys, id, location, unique, isAbsent(keys.steps(id) + PATHS.cleanups));
 }
 
+/** Requests the cancellation of a key's holder, in the transaction that replaces its marker. */
+export function cancelHolderOp(keys: TaskKeys, { id, messageId }: UniqueMarker): RequestOp {
+  return putOp(keys.cancellation(id), messageId);
+}
+
 /** Returns the keys that `holdsKey` needs, at most four. */
 export function holderKeys({ keys, layout }: KeySpace, marker: UniqueMarker): readonly ByteString[] {
   const { id, messageId, until, hasQueueTimeout } = marker;

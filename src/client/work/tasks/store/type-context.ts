@@ -7,6 +7,7 @@ import type { Deadline } from "../format/events.ts";
 import type { Task } from "../format/stage.ts";
 import type { TaskKeys } from "../format/task/keys.ts";
 import type { Job } from "../format/task/record.ts";
+import type { RelayedSubmission } from "../format/task/sending-task.ts";
 import type { ErrorCatalog } from "./options/error-catalog.ts";
 import type { KeyLimits, SubmitOptions } from "./options/options.ts";
 import type { MessageSchemas } from "./options/schema.ts";
@@ -48,6 +49,9 @@ export interface TaskTypeContext {
   readonly enqueue: (job: Job, options: SubmitOptions, submitting: Submitting) => Promise<boolean>;
 }
 
+/** Returns the writes by which a submission with `debounce` or `unique` records that it has taken effect. */
+export type Receipt = (outcome: RelayedSubmission) => Required<Pick<ExtraOps, "compare" | "success">>;
+
 /** What a submission replaces, and what it commits with. */
 export interface Submitting {
   /** An absent task, a failed one that is retried, or a pending one that is debounced. */
@@ -57,7 +61,11 @@ export interface Submitting {
   readonly isCancelled?: boolean | undefined;
   /** The due time that a retried task keeps, in Unix milliseconds. */
   readonly dueMs?: number | undefined;
+  /** Set if it cancels another task, whose place in the queue it takes. */
+  readonly needsNoCapacity?: boolean | undefined;
   readonly extraOps: ExtraOps & {
+    /** Set by a relay, whose input has been checked and is in the store already. */
+    readonly receipt?: Receipt;
     /** The encryption mark does not refuse an input that the store already has, such as a schedule's. */
     readonly isInputStored?: true;
     /** See `Job`. */

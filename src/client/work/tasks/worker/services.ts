@@ -4,6 +4,7 @@
  */
 
 import { taskFailed } from "../format/errors.ts";
+import { ENDINGS } from "../format/task/ending-notice.ts";
 import { startLabelSweeping } from "../legacy/label-sweeper.ts";
 import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
@@ -15,12 +16,14 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 import { ControlWatch } from "./services/control-watch.ts";
 import { startSweeping } from "./services/copy-sweeper.ts";
 import { DependencyResolver } from "./services/dependency-resolver.ts";
+import { Followers } from "./services/followers.ts";
 import { GroupSweeper } from "./services/group-sweeper.ts";
 import { GroupWaits } from "./services/group-waits.ts";
 import { PeerCheck } from "./services/peer-check.ts";
 import type { Resumer } from "./services/resumer.ts";
 import { sendingWorker } from "./services/sending-worker.ts";
 import { startTrimming } from "./services/trimmer.ts";
+import { dropUnfollowed } from "./services/unfollowed-notices.ts";
 import type { WorkerEvents } from "./shared/worker-events.ts";
 import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import type { TaskRunner } from "./task-runner.ts";
@@ -54,7 +57,7 @@ export async function runServices(parts: TaskWorkerParts, host: ServiceHost, sig
 /** Each event reaches the services in this order. */
 function servicesOf(parts: TaskWorkerParts, host: ServiceHost, watch: ControlWatch): readonly Service[] {
   const { typeContext, perKey, overrides, usage, consumer, tickets } = parts;
-  const { keepLatest } = parts.typeOptions;
+  const { whenEnded = {}, keepLatest } = parts.typeOptions;
   const fleet = consumer.fleetView();
   const limiter = new KeyLimiter(typeContext, overrides, usage, { fleet, hasFreeHandler: host.hasFreeHandler });
   if (tickets !== undefined) limiter.useTickets(tickets);
@@ -78,6 +81,8 @@ function servicesOf(parts: TaskWorkerParts, host: ServiceHost, watch: ControlWat
     reserve,
     admitsAtOnce(perKey) && new PausedKeys(typeContext, overrides, fleet),
     keepLatest !== undefined && startTrimming(typeContext, keepLatest, fleet, consumer.unstarted().signal),
+    ...ENDINGS.map((each) => whenEnded[each] !== undefined && new Followers(typeContext, each, whenEnded[each], fleet)),
+    dropUnfollowed(typeContext, whenEnded),
     new PeerCheck(parts, fleet),
     encryptionMark(typeContext),
     sendingWorker(parts),

@@ -13,6 +13,7 @@ import { UsageView } from "../limits/usage-view.ts";
 import { DEFAULT_STEPS } from "../store/options/step-defaults.ts";
 import { encodeSettings, workerSettings } from "../store/options/type-settings.ts";
 import type { Handler } from "./attempt/attempt.ts";
+import { checkFollowers } from "./services/followers.ts";
 import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import { type TaskBatching, TaskWorker, type TaskWorkerOptions } from "./task-worker.ts";
 
@@ -29,6 +30,7 @@ export function startWorker<Out>(
   const { handler, settings: batch } = typeof work === "function" ? { handler: work, settings: null } : work;
   const { source, workers } = typeContext.state.handlers;
   refuseInReplay(`a worker of ${source}`);
+  checkFollowers(typeContext, typeOptions.whenEnded);
   if (isDefinition && options.replace !== true) workers.rejectSecondDefinition(handler);
   const { sharedStarts = false, concurrency = 1, onShutdown } = options;
   const { attempts = 5, retry = {}, runMs = Number.POSITIVE_INFINITY } = typeOptions;

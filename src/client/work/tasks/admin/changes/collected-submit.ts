@@ -108,7 +108,8 @@ export function submitCollected(submission: CollectedSubmission): Promise<Deboun
   const { layout, state } = submission.typeContext;
   checkQueueTimeout(submission.options);
   const key = `${markerKeyOf(layout, submission.options)}/collect`;
-  const collectors = state.collectors as Map<ByteString, Collector>;
+  // A submission with a receipt has a write of its own.
+  const collectors = (submission.receipt === undefined ? state.collectors : new Map()) as Map<ByteString, Collector>;
   const isIdle = !collectors.has(key);
   const collector = collectors.get(key) ?? new Collector();
   collectors.set(key, collector);

@@ -9,13 +9,20 @@ import { hasCode, type OperationContext } from "../../../../context/operation-co
 import { decodeJson } from "../../../../kv/codec.ts";
 import { timeOfStamp } from "../../../../kv/ordered-ids.ts";
 import { patiently } from "../../../../session/preliminary-request.ts";
-import { type DebounceAttempt, type Debounced, debounced, delayOf } from "../../../storage/debounce.ts";
+import {
+  type DebounceAttempt,
+  type Debounced,
+  debounced,
+  delayOf,
+  markerKeyOf,
+  writeDebounced,
+} from "../../../storage/debounce.ts";
 import { absentTask, type StoredTask } from "../../format/stage.ts";
 import { encodeJson, type Job } from "../../format/task/record.ts";
 import type { TaskDebounceOptions } from "../../store/options/debounce-options.ts";
 import type { SubmitOptions } from "../../store/options/options.ts";
 import { readTasks } from "../../store/stored-task.ts";
-import type { TaskTypeContext } from "../../store/type-context.ts";
+import type { Receipt, TaskTypeContext } from "../../store/type-context.ts";
 import { dependsOn } from "./dependency-cycles.ts";
 
 /** One call of `submit` with `debounce`. */
@@ -24,6 +31,7 @@ export interface DebouncedSubmission {
   readonly job: Job;
   readonly options: SubmitOptions & { readonly debounce: TaskDebounceOptions };
   readonly enqueue: TaskTypeContext["enqueue"];
+  readonly receipt: Receipt | undefined;
   readonly ctx: OperationContext;
 }
 
@@ -32,7 +40,9 @@ export function submitDebounced(submission: DebouncedSubmission): Promise<Deboun
   checkQueueTimeout(options);
   const write = async (attempt: DebounceAttempt): Promise<Debounced | null> =>
     await writePending(submission, attempt, await readPending(submission, attempt.marker));
-  return debounced(typeContext, options, write, ctx);
+  if (submission.receipt === undefined) return debounced(typeContext, options, write, ctx);
+  // No later submission can stand in for one with a receipt.
+  return writeDebounced(typeContext.store, markerKeyOf(typeContext.layout, options), { options, write, ctx });
 }
 
 /** @throws QuorateError `INVALID_ARGUMENT` */
@@ -46,7 +56,7 @@ export function checkQueueTimeout(options: DebouncedSubmission["options"]): void
  * @param notBefore the earliest due time, in Unix milliseconds
  */
 export async function writePending(
-  { typeContext, job, options, enqueue, ctx }: DebouncedSubmission,
+  { typeContext, job, options, enqueue, receipt, ctx }: DebouncedSubmission,
   attempt: DebounceAttempt,
   pending: StoredTask | null,
   notBefore?: number,
@@ -63,7 +73,11 @@ export async function writePending(
       : Math.ceil(Math.max(Math.min(now + attempt.delayMs, latest), notBefore ?? 0, now + 1));
   const delayMs = dueMs === undefined ? attempt.delayMs : dueMs - now;
   const deadline = job.queueMs === undefined ? undefined : await deadlines.deadline(delayMs + job.queueMs, ctx);
-  const extraOps = { compare: [attempt.isMarkerUnchanged], success: [attempt.putMarker(encodeJson(id))] };
+  const { compare = [], success = [] } = receipt?.({ id, duplicate: pending !== null }) ?? {};
+  const extraOps = {
+    compare: [attempt.isMarkerUnchanged, ...compare],
+    success: [attempt.putMarker(encodeJson(id)), ...success],
+  };
   const task = pending ?? absentTask(typeContext, id);
   try {
     const isWritten = await enqueue({ ...job, id }, { ...options, delayMs }, { task, deadline, dueMs, extraOps });

@@ -8,6 +8,7 @@ import { readOpenHistory } from "../../store/history.ts";
 import { archiveUnclaimed } from "../../store/steps/read-steps.ts";
 import { changeOf, commit } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
+import { successorOf } from "./replacement.ts";
 
 /**
  * Writes the chunks of the task's outcome, and returns the change that finishes it.
@@ -34,6 +35,7 @@ export async function finishUnclaimed(
   const { parent } = open;
   const history: History = {
     ...read,
+    ...(!isFailed && open.unique?.isReplaceable === true && (await successorOf(typeContext, id, open.unique, ctx))),
     key: read.key ?? open.key,
     ...(isFailed && task.position !== "held" ? { blocked: true, dueMs: open.dueMs } : { parent }),
   };

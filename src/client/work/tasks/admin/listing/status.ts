@@ -10,6 +10,7 @@ import { sampleWorkerOp, totalOutage } from "../../../handlers/outages/registere
 import { holderOf, type StoredOutage, type WorkerInfo } from "../../../handlers/worker-registry.ts";
 import { attemptCountOf } from "../../../queue/store/attempt-count.ts";
 import { claimKeyOf, historyKeys, stageKeys, stageOf, type TaskStage } from "../../format/stage.ts";
+import { isFollower } from "../../format/task/ending-notice.ts";
 import { decodeRecord, decodeStartTime, knownHistory } from "../../format/task/format.ts";
 import type { TaskLabels } from "../../format/task/labels.ts";
 import {
@@ -83,6 +84,13 @@ export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
     readonly errors: readonly AttemptFailure[];
     /** The task's dependencies. A done or cancelled task retains the first 128 KiB of the list. */
     readonly after: readonly TaskReference[];
+    /** The task that `whenEnded` submits for this ending. It may not exist yet. */
+    readonly follower?: TaskReference;
+    /** The task whose ending this one follows, if its input is retained and can be read. */
+    readonly follows?: TaskReference;
+    /** The previous and the next holder of its unique key, with `onConflict: "replace"`. */
+    readonly replaces?: TaskReference;
+    readonly replacedBy?: TaskReference;
   };
 
 /**
@@ -194,13 +202,25 @@ export async function addDetails<Out>(
   const worker = status.state === "running" ? await readHolder(typeContext, id, record, ctx) : undefined;
   const optional = Object.entries({ submittedAt, dueAt, startedAt, finishedAt, worker });
   const retained = await readInput(typeContext, history, ctx);
+  const input = retained && (await typeContext.codec.inspect(retained.input));
   return Object.assign(status, {
-    ...(retained && { input: await typeContext.codec.inspect(retained.input) }),
+    ...(retained && { input }),
+    ...linksOf({ type: typeContext.type, id }, history, input),
     ...Object.fromEntries(optional.filter(([, value]) => value !== undefined)),
     errors: errors.map((failure) => ({ ...failure, error: typeContext.codec.cipher.showError(failure.error) })),
     after,
     ...(await readTimeline(typeContext, id, record, history, ctx)),
   });
+}
+
+function linksOf(task: TaskReference, { follower, replaces, replacedBy }: History, input: unknown): object {
+  const { type, id } = (isFollower(task) ? Object(input) : {}) as Partial<TaskReference>;
+  return {
+    ...(follower && { follower }),
+    ...(typeof type === "string" && typeof id === "string" && { follows: { type, id } }),
+    ...(replaces !== undefined && { replaces: { type: task.type, id: replaces } }),
+    ...(replacedBy !== undefined && { replacedBy: { type: task.type, id: replacedBy } }),
+  };
 }
 
 export async function readHolder(

@@ -1,9 +1,14 @@
-/** The stored form of the tasks that deliver the messages of `tx.send`; see `../../sending-tasks.ts`. */
+/** The stored form of the tasks of `tx.send` and the relays of `tx.submit`; see `../../sending-tasks.ts` and `../../submitting-tasks.ts`. */
 
 import { byteStringOfText } from "../../../../../shared/wire/byte-string.ts";
+import type { RequestOp } from "../../../../../shared/wire/kv.ts";
+import { putOp } from "../../../../kv/requests.ts";
 import { murmur53 } from "../../../../placement/murmur3.ts";
+import type { TaskKeys } from "./keys.ts";
+import { encodeJson } from "./record.ts";
 
 const SUFFIX = "/tx.send";
+const RELAY_SUFFIX = "/tx.submit";
 
 /** The stored checkpoint of a task that has delivered its message. */
 export const SENT = '"sent"';
@@ -30,7 +35,31 @@ export function sendingTypeOf(type: string): string {
   return type + SUFFIX;
 }
 
-/** The inverse of `sendingTypeOf`. Returns undefined for any other type. */
+/** Returns the type of the relays that submit tasks of `type`. */
+export function submittingTypeOf(type: string): string {
+  return type + RELAY_SUFFIX;
+}
+
+/** The inverse of `sendingTypeOf` and `submittingTypeOf`. Returns undefined for any other type. */
 export function recipientTypeOf(type: string): string | undefined {
-  return type.endsWith(SUFFIX) ? type.slice(0, -SUFFIX.length) : undefined;
+  const suffix = [SUFFIX, RELAY_SUFFIX].find((each) => type.endsWith(each));
+  return suffix && type.slice(0, -suffix.length);
+}
+
+/** The result of the task that `tx.submit` returns with `debounce` or `unique`, once that has made the submission. */
+export interface RelayedSubmission {
+  /** The ID of the submitted task, or of the one that it has joined or found holding its key. */
+  readonly id: string;
+  /** As in the handle that `submit` returns. */
+  readonly duplicate: boolean;
+}
+
+/** Returns the `key` of a relay, which orders the submissions of one debounce key or unique key. */
+export function relayKeyOf(option: "debounce" | "unique", key: string): string {
+  return `${option}:${key}`;
+}
+
+/** Stores a relay's outcome as its checkpoint. */
+export function receiptOp(keys: TaskKeys, id: string, outcome: RelayedSubmission): RequestOp {
+  return putOp(keys.checkpoint(id), encodeJson(outcome));
 }

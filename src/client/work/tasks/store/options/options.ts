@@ -28,6 +28,7 @@ import { type ListedErrors, listedErrors } from "./error-catalog.ts";
 import { schemasByName } from "./schema.ts";
 import { STEP_DEFAULTS, type TaskStepDefaults } from "./step-defaults.ts";
 import { type UniqueOptions, uniqueOptions } from "./unique-options.ts";
+import { type WhenEnded, whenEnded } from "./when-ended.ts";
 
 /** Concurrency and rate limits for tasks that share a key, across all workers. Use the same values in every client. */
 export interface KeyLimits {
@@ -128,6 +129,11 @@ export interface TaskOptions<
    * checkpoints or steps. For a task with `attempts: 1`, the default is `"finish"`.
    */
   readonly onShutdown?: ShutdownPolicy;
+  /**
+   * Submits one task of another type for each final failure, or each cancellation, by any client. Its input is an
+   * `EndedTask`, and it has the ended task's labels. Set it in the workers, which submit those tasks.
+   */
+  readonly whenEnded?: WhenEnded;
   /** Options for all steps of the type, such as their retries and their timeout. */
   readonly steps?: TaskStepDefaults;
   /** Timeout of each attempt, in ms; default: none. It covers all consecutive steps, whereas `steps.timeoutMs` limits each. */
@@ -215,6 +221,7 @@ export const TASK: Spec<ValidatedTaskOptions<unknown, unknown>> = {
   attempts: is.countLimit,
   retry: handlerRetry,
   onShutdown: shutdownPolicy,
+  whenEnded,
   steps: nested(STEP_DEFAULTS),
   runMs: is.positiveLimit,
   deadlineMs: is.orInfinity(period),
@@ -272,12 +279,12 @@ export interface SubmitOptions extends CallOptions {
    * set. The delay is `windowMs`, or `delayMs` if that is longer.
    *
    * Once the task is due, cancelled or rescheduled, the next submission creates a new task. So does one whose `after`
-   * leads to the pending task. A transaction rejects it.
+   * leads to the pending task. Of the transactions, only `tx.submit` on PostgreSQL takes it.
    */
   readonly debounce?: TaskDebounceOptions;
   /**
    * While another task of this type holds the same unique key, nothing is submitted, and the handle is that task's, with
-   * `duplicate` set. Unlike an `id`, the key is free as soon as its task has ended. Not with `debounce`, or in a transaction.
+   * `duplicate` set. Unlike an `id`, the key is free as soon as its task has ended. Not with `debounce`, or in `tx.on()`.
    */
   readonly unique?: UniqueOptions;
 }

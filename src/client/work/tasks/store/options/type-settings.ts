@@ -11,6 +11,7 @@ import type { Encryption } from "../../../../kv/encryption.ts";
 import { stageOf } from "../../../queue/store/rollout.ts";
 import type { AnyTaskOptions, KeepMsByState } from "./options.ts";
 import { DEFAULT_STEPS } from "./step-defaults.ts";
+import { type Follower, nameOf } from "./when-ended.ts";
 
 const VERSION = 1;
 const DAY_MS = 86_400_000;
@@ -67,6 +68,8 @@ export const OMITTED_SETTINGS: Settings = {
   stepErrors: "original",
   onAmbiguity: "guess",
   encryption: "none",
+  "whenEnded.failed": false,
+  "whenEnded.cancelled": false,
 };
 
 /** No option sets these, and nothing compares them. Legacy workers do, and read an omitted one as another value. */
@@ -89,7 +92,8 @@ export function givenSettings(options: AnyTaskOptions): Settings {
       if (typeof value !== "function") value = (value as Record<string, unknown> | undefined)?.[part];
     }
     if (option === "encryption" || value === null || value === undefined) continue;
-    if (typeof value === "function") given[option] = "function";
+    if (option.startsWith("whenEnded.")) given[option] = encodeURIComponent(nameOf(value as Follower));
+    else if (typeof value === "function") given[option] = "function";
     else if (value === Number.POSITIVE_INFINITY) given[option] = null;
     else if (isValid(option, value)) given[option] = value;
   }
@@ -135,9 +139,18 @@ function parseSettings(text: string): Settings | null {
   }
 }
 
+function isEncodedName(text: string): boolean {
+  try {
+    return text !== "" && encodeURIComponent(decodeURIComponent(text)) === text;
+  } catch {
+    return false;
+  }
+}
+
 function isValid(option: string, value: unknown): value is SettingValue {
   if (value === OMITTED_SETTINGS[option]) return true;
   if (option.startsWith("keepMs")) return typeof value === "number" && value > 0 && value <= MAX_PERIOD_MS;
+  if (option.startsWith("whenEnded.")) return typeof value === "string" && isEncodedName(value);
   if (typeof value === "string") return /^[\w-]{1,40}$/.test(value);
   return value === null || typeof value === "boolean" || Number.isFinite(value);
 }

@@ -15,13 +15,28 @@ export interface UniqueOptions {
    * - `"finished"`: also while it runs, backs off, waits or continues.
    */
   readonly until: "started" | "finished";
+  /**
+   * With `"replace"`, which needs `until: "finished"`, this submission takes the key, and cancels its holder as `cancel()`
+   * does. Default: `"keep"`, which drops the submission.
+   */
+  readonly onConflict?: "keep" | "replace";
 }
 
-export const uniqueOptions: Rule = nested<UniqueOptions>({
+const uniqueFields: Rule = nested<UniqueOptions>({
   key: required(identifier),
   until: required(is.oneOf("started", "finished")),
+  onConflict: is.oneOf("keep", "replace"),
   [MISPLACED]: { id: "use unique.key", ttl: "a unique key does not expire; use unique.until, or debounce" },
 });
+
+export const uniqueOptions: Rule = (value, call, name) => {
+  const checked = uniqueFields(value, call, name);
+  const { until, onConflict } = (checked ?? {}) as Partial<UniqueOptions>;
+  if (onConflict !== "replace" || until !== "started") return checked;
+  throw invalidArgument(
+    `${call}: ${name}.onConflict "replace" needs until: "finished"; to replace only a task that has not started, use debounce`,
+  );
+};
 
 const REMEDIES = {
   "with debounce": "unique keeps the first input and debounce the last, so remove one of them",

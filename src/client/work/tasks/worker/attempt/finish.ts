@@ -6,6 +6,7 @@ import { hasCode, OperationContext } from "../../../../context/operation-context
 import { comparison, isAbsent, putOp, rangeRequest } from "../../../../kv/requests.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
 import { cancelChildrenIn } from "../../admin/changes/cancel.ts";
+import { successorOf } from "../../admin/changes/replacement.ts";
 import type { Change, Finishing } from "../../format/events.ts";
 import { delaySendersOp } from "../../format/steps/step-archive.ts";
 import { pendingIn } from "../../format/steps/step-format.ts";
@@ -39,6 +40,11 @@ export async function finishTask(
   const { typeContext, delivery, log } = task;
   const { keys, resultLeases } = typeContext;
   if (record.state === "cancelled" && log !== null) await cancelChildren(task, log);
+  if (record.state === "cancelled" && delivery.value.unique?.isReplaceable === true) {
+    using ctx = contextOf(task);
+    const successor = await successorOf(typeContext, delivery.value.id, delivery.value.unique, ctx);
+    task = { ...task, history: { ...task.history, ...successor } };
+  }
   const localRun = typeContext.state.completions.localRuns.beginFinish(delivery.value.id);
   let { parent } = delivery.value;
   let request =

@@ -21,8 +21,6 @@ import type { TaskTypeContext } from "../../store/type-context.ts";
 
 const NOTICES_PER_PAGE = 128;
 const REPAIR_MS = 10_000;
-/** How long a follower waits for capacity in its queue before the wait is reported. */
-const SUBMIT_TIMEOUT_MS = 10_000;
 /** How long each rank leaves the oldest notice to the ranks before it. */
 const TAKEOVER_MS = 1_000;
 
@@ -171,8 +169,9 @@ export class Followers implements Service {
     if (marking !== undefined) await ctx.race(marking);
     const success = [deleteNoticeOp(kv.key)];
     const extraOps = { compare: [comparison(kv.key, { modRevision: kv.modRevision }), hasNoNewHold], success };
-    const call = { signal: ctx.signal, timeoutMs: SUBMIT_TIMEOUT_MS };
-    if (await target.enqueue(job, call, { task: absentTask(target, id), extraOps })) return;
+    ctx.throwIfDone();
+    // Without a signal, a full queue is an error, which the loop retries and reports.
+    if (await target.enqueue(job, {}, { task: absentTask(target, id), extraOps })) return;
     // A restore of only this type can bring back a notice whose follower exists.
     const exists = comparison(target.keys.record(id), { modRevision: 0 }, ">");
     await store.txn({ compare: [exists], success, failure: [] }, ctx.callOptions());

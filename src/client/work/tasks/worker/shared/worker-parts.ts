@@ -55,6 +55,6 @@ export interface TaskWorkerParts {
   readonly onStepDone?: (name: string) => void;
   /** Validates an input, and returns its stored form. */
   readonly storeInput: (input: unknown, call: string) => Promise<unknown>;
-  /** Starts a worker for the messages that `tx.send` sends to this type. */
-  readonly startSending: () => { readonly ended: Promise<void>; drain(): Promise<void> };
+  /** Starts a worker for the messages that `tx.send` sends to this type, or for the relays of `tx.submit`. */
+  readonly startSending: (kind: "sending" | "submitting") => { readonly ended: Promise<void>; drain(): Promise<void> };
 }

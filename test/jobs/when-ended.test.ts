@@ -1,0 +1,233 @@
+/** Tests that each final failure and each cancellation gets one follower. */
+import assert from "node:assert/strict";
+import { once } from "node:events";
+import { test } from "node:test";
+import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
+import { rangeRequest } from "../../src/client/kv/requests.ts";
+import { encrypted } from "../../src/encryption/index.ts";
+import { addClient, type TestClient } from "./program.ts";
+
+const LATER = { delayMs: 86_400_000 };
+const BOTH = { attempts: 1, whenEnded: { failed: "alert", cancelled: "alert" } };
+const refuse = () => {
+  throw new Error("the secret is wrong");
+};
+
+function scenario(
+  name: string,
+  body: (client: TestClient, world: MemoryWorld) => Promise<void>,
+  warning?: RegExp,
+): void {
+  test(name, async () => {
+    const world = new MemoryWorld();
+    await world.runUntil(body(addClient(world), world));
+    if (warning !== undefined) await expectWarning(warning);
+  });
+}
+
+function startJobs({ q }: TestClient, options = BOTH) {
+  return q.tasks
+    .type("job", options)
+    .work((input) => input === "ok" || refuse(), { concurrency: 16 })
+    .on("failed", () => {});
+}
+
+/** Returns the inputs of all tasks of the type "alert". */
+async function alerts({ q }: TestClient) {
+  const type = q.tasks.type("alert");
+  const tasks = await Array.fromAsync(type.list());
+  return await Promise.all(tasks.map(async ({ id }) => (await type.handle(id).status({ details: true })).input));
+}
+
+const endings = async (client: TestClient) => (await alerts(client)).map(({ id, state }) => `${id} ${state}`).sort();
+const countKeys = ({ q }: TestClient, path: string) => q.kv.count({ prefix: `task/job//${path}` });
+
+const warnings: string[] = [];
+process.on("warning", ({ code, message }) => warnings.push(`${code} ${message}`));
+
+async function expectWarning(pattern: RegExp): Promise<void> {
+  await new Promise(setImmediate);
+  assert.match(warnings.splice(0).join("\n"), pattern);
+}
+
+scenario("each way of ending gets one follower, from any client, and a success gets none", async (client, world) => {
+  await using _worker = startJobs(client);
+  await client.sleep(1_000);
+  const job = addClient(world).q.tasks.type("job");
+  await job.run("ok");
+  const thrown = await job.submit("no", { id: "thrown", key: "k", labels: { tenant: "a" } });
+  await job.submit("ok", { id: "dependant", after: [thrown] });
+  await client.sleep(1_000);
+  await thrown.retry();
+  await client.sleep(1_000);
+  await thrown.cancel();
+  const removed = await job.submit("ok", { id: "removed", ...LATER });
+  await removed.cancel();
+  await removed.remove();
+  await job.submitAll(["a", "b"].map((id) => ({ input: "ok", id, ...LATER })));
+  await job.cancelAll();
+  await client.sleep(1_000);
+  const expected = ["a cancelled", "b cancelled", "dependant failed", "removed cancelled", "thrown cancelled"];
+  assert.deepEqual(await endings(client), [...expected, "thrown failed", "thrown failed"]);
+  const { reason, finishedAt, ...ended } = (await alerts(client)).find(({ id }) => id === "thrown");
+  assert.deepEqual(ended, { type: "job", id: "thrown", state: "failed", key: "k", labels: { tenant: "a" } });
+  assert.match(reason, /the secret is wrong/);
+  assert.ok(finishedAt > client.store.clock.wallClock() - 10_000);
+  assert.equal(await client.q.tasks.type("alert").count({ labels: { tenant: "a" } }), 3);
+  await client.sleep(60_000);
+  assert.deepEqual([(await alerts(client)).length, await countKeys(client, "ended/")], [7, 0]);
+});
+
+scenario("a follower has no follower, but a task with a similar ID has", async (client) => {
+  const job = client.q.tasks.type("job");
+  await using _jobs = startJobs(client);
+  await using _alerts = client.q.tasks
+    .type("alert", BOTH)
+    .work(async ({ id }, task) => (id === "first" && (await job.submit("no", { id: task.id })), refuse()))
+    .on("failed", () => {});
+  await job.submit("no", { id: "first" });
+  await client.sleep(60_000);
+  assert.deepEqual(
+    (await alerts(client)).map(({ type }) => type),
+    ["job", "job"],
+  );
+});
+
+scenario("crashes and lost responses of the workers neither lose nor repeat a follower", async (client, world) => {
+  const job = client.q.tasks.type("job", BOTH);
+  await job.submitAll(Array.from({ length: 300 }, () => ({ input: "ok", ...LATER })));
+  await job.cancelAll();
+  const alert = client.q.tasks.type("alert");
+  const first = addClient(world);
+  startJobs(first);
+  while ((await alert.count()) === 0) await client.sleep(0.1);
+  first.process.kill();
+  assert.ok((await alert.count()) < 300);
+  for (const each of [addClient(world), addClient(world)]) {
+    startJobs(each);
+    await client.sleep(500);
+    each.store.faults.nextWrites("applied", "lost", "applied");
+  }
+  await client.sleep(60_000);
+  const all = await endings(client);
+  assert.deepEqual([all.length, new Set(all).size], [300, 300]);
+});
+
+scenario(
+  "a follower waits for capacity in its queue, with a warning",
+  async (client) => {
+    const alert = client.q.tasks.type("alert", { maxLength: 1 });
+    await using _jobs = startJobs(client, { attempts: 1, whenEnded: { failed: alert } });
+    await client.q.tasks.type("job").submitAll([{ input: "no" }, { input: "no" }]);
+    await client.sleep(40_000);
+    assert.equal(await alert.count(), 1);
+    await using _alerts = alert.work(() => {});
+    await client.sleep(20_000);
+    assert.equal(await alert.count({ state: "done" }), 2);
+  },
+  /QUORATE_WORKER_STALLED .*cannot submit the followers of its failed tasks to "alert".* full/,
+);
+
+scenario(
+  "an ending by a worker without the option is repaired once, and an earlier one is not",
+  async (client, world) => {
+    const other = addClient(world);
+    await using _unaware = startJobs(client, { attempts: 1 });
+    const job = client.q.tasks.type("job");
+    await job.submit("no", { id: "before" });
+    await client.sleep(1_000);
+    const aware = startJobs(other);
+    await client.sleep(1_000);
+    await aware.drain();
+    await job.submit("no", { id: "missed" });
+    await client.sleep(1_000);
+    await using _next = startJobs(other);
+    await client.sleep(200_000);
+    assert.deepEqual(await endings(client), ["missed failed"]);
+  },
+  /QUORATE_WHEN_ENDED .*does not know its whenEnded .* upgrade all clients/,
+);
+
+test("the notices outlast a short absence of the option, and are deleted with a warning after a long one", async () => {
+  const world = new MemoryWorld();
+  const [aware, client] = [addClient(world), addClient(world)];
+  const worker = startJobs(aware);
+  await world.advance(1_000);
+  await world.runUntil(worker.drain());
+  await world.runUntil((await world.runUntil(client.q.tasks.type("job").submit("ok", LATER))).cancel());
+  startJobs(client, { attempts: 1 });
+  await world.advance(1_100_000);
+  assert.equal(await world.runUntil(countKeys(client, "ended/")), 1);
+  await world.advance(200_000);
+  for (const path of ["ended", "g/when-ended"]) assert.equal(await world.runUntil(countKeys(client, path)), 0);
+  await expectWarning(/QUORATE_WHEN_ENDED .*1 of its ended tasks get no follower/);
+});
+
+scenario("the reason of an encrypted type stays encrypted", async (client, world) => {
+  const codec = encrypted({ keys: [{ id: "k", secret: Buffer.alloc(32, 7).toString("base64") }] });
+  const message = /follower "alert" would store the reasons of an encrypted type as plain text/;
+  assert.throws(() => startJobs(client, { ...BOTH, codec }), { code: "INVALID_ARGUMENT", message });
+  client.q.tasks.type("alert", { codec });
+  await using _jobs = startJobs(client, { ...BOTH, codec });
+  const job = client.q.tasks.type("job", { codec });
+  const [failing, waiting] = await job.submitAll([{ input: "no" }, { input: "ok", ...LATER }]);
+  // The reason of this plain task quotes the encrypted one.
+  const plain = client.q.tasks.type("plain", { whenEnded: { failed: "plain-alert" } });
+  await using _plain = plain.work(() => {}).on("failed", () => {});
+  await plain.submit(1, { after: [failing] });
+  await client.sleep(1_000);
+  await addClient(world).q.tasks.type("job").handle(waiting.id).cancel();
+  await client.sleep(1_000);
+  assert.deepEqual(
+    (await alerts(client)).map(({ reason }) => reason?.includes("the secret is wrong")),
+    [true, undefined],
+  );
+  assert.equal(await client.q.tasks.type("plain-alert").count(), 1);
+  const { kvs } = await client.store.range(rangeRequest("task/", { rangeEnd: "task0" }));
+  assert.ok(!kvs.some(({ value }) => value.includes("the secret")));
+});
+
+scenario("a purge by label deletes the notices of those tasks, and a narrower one leaves them", async (client) => {
+  const job = client.q.tasks.type("job", BOTH);
+  await job.submitAll(["a", "b", "c"].map((id) => ({ input: "ok", id, labels: { customer: id }, ...LATER })));
+  await job.cancelAll();
+  await job.purge({ state: "cancelled", labels: { customer: "a" } });
+  await job.purge({
+    state: "cancelled",
+    labels: { customer: "b" },
+    finishedBefore: client.store.clock.wallClock() - 9_000,
+  });
+  await job.purge({ state: "failed", labels: { customer: "c" } });
+  await using _worker = startJobs(client);
+  await client.sleep(30_000);
+  assert.deepEqual(await endings(client), ["b cancelled", "c cancelled"]);
+});
+
+scenario("erasing a customer creates no follower and leaves none, but others get theirs", async (client, world) => {
+  const followed = [];
+  const job = client.q.tasks.define(
+    "job",
+    (_, { signal }) => once(signal, "abort").then(() => client.sleep(2_000)),
+    BOTH,
+  );
+  await using _jobs = job.start();
+  await using _alerts = client.q.tasks.type("alert").work(({ id }) => void followed.push(id));
+  const labels = { customer: "a" };
+  await job.submit(null, { id: "running", labels });
+  await job.submit(null, { id: "waiting", labels, ...LATER });
+  const other = await job.submit(null, { id: "other", labels: { customer: "b" }, ...LATER });
+  await client.sleep(1_000);
+  const [erased] = await Promise.all([
+    addClient(world).q.tasks.erase({ labels }),
+    client.sleep(200).then(() => other.cancel()),
+  ]);
+  await client.sleep(60_000);
+  assert.deepEqual([erased, followed, await client.q.tasks.count({ labels })], [2, ["other"], 0]);
+  for (const path of ["ended/", "g/when-ended/"]) assert.equal(await countKeys(client, path), 0);
+});
+
+scenario("a follower must be a task type of the same client, or a name", async ({ q }, world) => {
+  assert.throws(() => q.tasks.type("job", { whenEnded: { failed: () => {} } }), /whenEnded.failed .* give a task type/);
+  const failed = addClient(world).q.tasks.type("alert");
+  assert.throws(() => q.tasks.type("job", { whenEnded: { failed } }).work(() => {}), /is from another client/);
+});
