@@ -11,6 +11,7 @@ import { encryption } from "./scenarios/encryption.ts";
 import { failedCleanups } from "./scenarios/failed-cleanups.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
 import { cancelledGroup, groups, unfinishedAdd } from "./scenarios/groups.ts";
+import { keptCheckpoints } from "./scenarios/kept-checkpoints.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { kvParticipants } from "./scenarios/kv-participant.ts";
 import { labels } from "./scenarios/labels.ts";
@@ -57,6 +58,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "ended-backoff": endedBackoff,
   "failing-steps": failingSteps,
   "kept-steps": keptSteps,
+  "kept-checkpoints": keptCheckpoints,
   ...kvParticipants,
   "late-outcome": lateOutcome,
   partitions,

@@ -264,6 +264,14 @@ for (const [when, options, expected] of [
   });
 }
 
+test("children that only follow the step repeat no work", async () => {
+  const { cancel } = await begin(async (task, refund, childType) => {
+    await order()(task, refund);
+    for (const _ of [1, 2]) await task.spawn("voucher", childType, null);
+  });
+  assert.deepEqual(await cancel(), [STEP]);
+});
+
 test("a cleanup runs if a deploy keeps the replay from reaching the repeated work", async () => {
   const { crash, cancel } = await begin(previews());
   crash(previews({ comment: "renamed" }));

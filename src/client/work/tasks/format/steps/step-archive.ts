@@ -9,7 +9,6 @@ import { hex } from "../../../../kv/ordered-ids.ts";
 import { comparison, deleteOp, deletePrefixOp, prefixEnd, putOp } from "../../../../kv/requests.ts";
 import { CHUNK_BYTES } from "../../../storage/chunks.ts";
 import type { TaskKeys } from "../task/keys.ts";
-import type { TaskLabels } from "../task/labels.ts";
 import { LOG_PREFIX } from "../task/log-format.ts";
 import { encodeJson } from "../task/record.ts";
 import { isOutput } from "./output-format.ts";
@@ -45,8 +44,6 @@ export interface UnreceivedMessage extends Message {
   readonly name: string;
   /** Its position in the mailbox. */
   readonly number: number;
-  /** Those that `tx.send` was given. */
-  readonly labels?: TaskLabels | undefined;
 }
 
 export interface ArchiveWrites {

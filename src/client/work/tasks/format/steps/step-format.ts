@@ -27,6 +27,7 @@ import { decodeJson } from "../../../../kv/codec.ts";
 import { malformed } from "../../../../kv/errors.ts";
 import { hex } from "../../../../kv/ordered-ids.ts";
 import type { Effect } from "../task/effects.ts";
+import type { TaskLabels } from "../task/labels.ts";
 import { chunkRangeOf } from "../task/large-value.ts";
 import { decodeValue, encodeJson, type StepKind, type TaskReference } from "../task/record.ts";
 import type { StoredText } from "../task/stored-text.ts";
@@ -298,6 +299,8 @@ export interface Message {
   readonly sentAt: number;
   /** Set if `sentAt` is the time of a `tx.send`, whose message was stored later. */
   readonly viaSql?: true | undefined;
+  /** Those that `tx.send` was given, for a failed delivery. */
+  readonly labels?: TaskLabels | undefined;
   /** Why a worker's schema has last rejected it. It is only displayed: each run applies its own schema. */
   readonly rejection?: StoredText | undefined;
   readonly value: ByteString;

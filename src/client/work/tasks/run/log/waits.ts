@@ -224,7 +224,7 @@ function endsOfReceives<Wait extends OpenWait>(
     }
   }
   if (first === null || taker === null) return endings;
-  const { value, rejection: _rejection, ...message } = first;
+  const { value, rejection: _rejection, labels: _labels, ...message } = first;
   const { dueAt = NEVER, startedAt, firstStartedAt = startedAt } = taker.step;
   const at = Math.min(dueAt, Math.max(firstStartedAt, message.sentAt));
   return [...endings, [taker, { at, fields: { state: "done", value, message }, consumed: [message.path] }]];

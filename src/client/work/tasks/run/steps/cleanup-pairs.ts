@@ -24,7 +24,7 @@ interface Registration {
   readonly run: unknown;
   /** The last step that this run has paired with it, until the work is repeated. */
   step?: PairedStep | undefined;
-  /** The names of the first step and the first child after the registration. */
+  /** The names of the first step and the first child between the registration and its step. */
   readonly work: { [Kind in WorkKind]?: string };
 }
 
@@ -76,9 +76,12 @@ export class CleanupPairs {
   onWork(kind: WorkKind, name: string): void {
     for (const named of this.#registrations.values()) {
       const latest = named.at(-1);
-      if (latest === undefined || (latest.work[kind] ??= name) !== name || latest.step === undefined) continue;
-      this.#outdated.add(PATHS.step(latest.step));
-      latest.step = undefined;
+      if (latest === undefined) continue;
+      if (latest.step === undefined) latest.work[kind] ??= name;
+      else if (latest.work[kind] === name) {
+        this.#outdated.add(PATHS.step(latest.step));
+        latest.step = undefined;
+      }
     }
   }
 
