@@ -32,9 +32,14 @@ test("a submission with an ID or a unique key, in a step, or in a child without 
     const other = q.tasks.type("other");
     await other.submit(null, { id: "a" });
     await other.submit(null, { unique: { key: "k", until: "finished" } });
-    await task.step("submit", async () => void (await other.submit(null)));
+    await task.step("submit", () => other.submit(null).then(() => null));
     await task.call("mail", mail, null);
   };
-  const { outcome } = await check(body, async (q) => void (await q.tasks.type("other").submit(null)));
+  const { outcome } = await check(body, (q) =>
+    q.tasks
+      .type("other")
+      .submit(null)
+      .then(() => null),
+  );
   assert.equal(outcome.state, "done");
 });
