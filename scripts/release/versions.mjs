@@ -23,7 +23,7 @@ export function versionProblems(root) {
     ...Object.entries(stated)
       .filter(([, value]) => value !== version)
       .map(([place, value]) => `${place} is ${value}, but package.json has ${version}: make them equal`),
-    ...older.filter(isUnreleased).map((heading) => `CHANGELOG.md has "${heading}": only ${version} may be unreleased`),
+    ...older.map((heading) => `CHANGELOG.md has "${heading}": move earlier releases to changelog/`),
   ];
 }
 
@@ -38,7 +38,7 @@ export function releaseProblems(root, tag, repository) {
     problems.push(`the tag is ${tag}, but package.json has ${manifest.version}: use the tag v${manifest.version}`);
   }
   const [newest = ""] = changelogHeadings(root);
-  if (isUnreleased(newest)) problems.push(`CHANGELOG.md has "${newest}": remove "(unreleased)"`);
+  if (/unreleased/i.test(newest)) problems.push(`CHANGELOG.md has "${newest}": remove "(unreleased)"`);
   const url = `git+https://github.com/${repository}.git`;
   if (repository !== undefined && manifest.repository?.url !== url) {
     problems.push(
@@ -50,10 +50,6 @@ export function releaseProblems(root, tag, repository) {
 
 function changelogHeadings(root) {
   return read(root, "CHANGELOG.md").match(/(?<=^## ).*/gm) ?? [];
-}
-
-function isUnreleased(heading) {
-  return /unreleased/i.test(heading);
 }
 
 function read(root, path) {

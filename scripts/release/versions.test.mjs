@@ -10,7 +10,7 @@ const CHART = "deploy/helm/quorate/Chart.yaml";
 const RELEASE = {
   "package.json": '{ "version": "1.2.0", "repository": { "url": "git+https://github.com/ada/quorate.git" } }',
   "package-lock.json": '{ "version": "1.2.0" }',
-  "CHANGELOG.md": "# Changelog\n\n## 1.2.0\n\n## 1.1.0\n",
+  "CHANGELOG.md": "# Changelog\n\n## 1.2.0\n",
   [CHART]: 'version: 1.2.0\nappVersion: "1.2.0"\n',
 };
 
@@ -24,7 +24,7 @@ function checkout(t, changes) {
   return directory;
 }
 
-test("the chart and the changelog have the current version, and no other version is unreleased", () => {
+test("the chart and the changelog have the current version, and the changelog has no other", () => {
   assert.deepEqual(versionProblems(root), []);
 });
 
@@ -47,7 +47,7 @@ test("each mismatch is reported", (t) => {
     { changes: { [CHART]: "version: 1.1.0\nappVersion: 1.2.0" }, expected: /the version in .*Chart/ },
     { changes: { [CHART]: "version: 1.2.0\nappVersion: 1.1.0" }, expected: /the appVersion in .*Chart/ },
     { changes: { "CHANGELOG.md": "## 1.1.0\n" }, expected: /CHANGELOG\.md is 1\.1\.0/ },
-    { changes: { "CHANGELOG.md": "## 1.2.0\n## 1.1.0 (unreleased)\n" }, expected: /only 1\.2\.0 may be unreleased/ },
+    { changes: { "CHANGELOG.md": "## 1.2.0\n## 1.1.0\n" }, expected: /"1\.1\.0": move earlier releases/ },
   ]) {
     const problems = releaseProblems(checkout(t, changes), tag, repository);
     assert.equal(problems.length, 1, problems.join("\n"));

@@ -22,7 +22,7 @@ test("every guarantee cites test files that exist", () => {
 });
 
 test("every relative link points to an existing file and anchor", () => {
-  const pages = globSync(["*.md", "{docs,examples}/**/*.md", "{bench,test,test/simulation/mutation}/*.md"], {
+  const pages = globSync(["*.md", "{changelog,docs,examples}/**/*.md", "{bench,test,test/simulation/mutation}/*.md"], {
     cwd: root,
   });
   assert.ok(pages.length > 20, `only ${pages.length} pages were found`);

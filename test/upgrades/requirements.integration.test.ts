@@ -1,8 +1,7 @@
 /** A project that could install a release can install the current package, unless the changelog says what it needs. */
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { test } from "node:test";
+import { wholeChangelog } from "./changelog.ts";
 import { CURRENT, checkOut, missingHistory, readJson, releases } from "./releases.ts";
 
 interface Manifest {
@@ -72,7 +71,6 @@ for (const release of releases()) {
     skip: missingHistory(release),
   }, () => {
     const released = readJson<Manifest>(checkOut(release, ["package.json"]), "package.json");
-    const changelog = readFileSync(join(CURRENT, "CHANGELOG.md"), "utf8");
-    assert.deepEqual(unannounced(released, readJson(CURRENT, "package.json"), changelog), []);
+    assert.deepEqual(unannounced(released, readJson(CURRENT, "package.json"), wholeChangelog()), []);
   });
 }

@@ -31,9 +31,13 @@ export const CONTENTS = [
     index: "docs/internals/README.md",
   },
   {
+    label: "Releases",
+    items: ["CHANGELOG.md", "changelog/README.md"],
+    index: "changelog/README.md",
+  },
+  {
     label: "Development",
     items: [
-      "CHANGELOG.md",
       "CONTRIBUTING.md",
       "SECURITY.md",
       "test/README.md",

@@ -11,7 +11,7 @@ export const miniSearch = {
     combineWith: "AND",
     boostDocument: (id, term) => {
       if (id.startsWith("/docs/reference/api.")) return id.endsWith(`#${term}`) ? 0.4 : 0.1;
-      if (/^\/(docs\/(internals|operations\/upgrading)|src|test|bench|ARCHITECTURE|CHANGELOG)/.test(id)) return 0.3;
+      if (/^\/(docs\/(internals|operations\/upgrading)|src|test|bench|ARCHITECTURE|CHANGELOG)/i.test(id)) return 0.3;
       if (term.includes("_") && /^\/docs\/reference\/(errors|warnings)/.test(id)) return 3;
       // Many features share terms such as "retry" and "timeout". Most readers mean those of tasks.
       return id.startsWith("/docs/jobs/tasks.") ? 1.5 : 1;

@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
+import { currentChangelog, wholeChangelog } from "../changelog.ts";
 import { INTENDED, type Intended, reconcile } from "./differences.ts";
 
 test("each intended difference quotes the changelog", () => {
-  const whole = readFileSync(new URL("../../../CHANGELOG.md", import.meta.url), "utf8");
-  const [, newest = ""] = whole.split(/^## /m);
+  const whole = wholeChangelog();
+  const newest = currentChangelog();
   const isQuoted = ({ part, changelog }: Intended): boolean =>
     changelog.length >= 20 && (part === "short waits" ? whole : newest).includes(changelog);
   assert.deepEqual(
