@@ -46,7 +46,7 @@ import {
   type TaskSubmission,
   withDelay,
 } from "./store/options/options.ts";
-import { rejectUnique, type UniqueOptions } from "./store/options/unique-options.ts";
+import { checkUnique, rejectUnique, type UniqueOptions } from "./store/options/unique-options.ts";
 import { type ProducerCheck, producerCheckOf } from "./store/producer-check.ts";
 import { changeOf } from "./store/stored-task.ts";
 import { isKeyMissing } from "./store/task-cipher.ts";
@@ -442,6 +442,7 @@ function checkSubmission(
   if (options.debounce !== undefined) rejectUnique(call, options, "with debounce");
   rejectDebounceWithId(call, options);
   checkDebounce(call, options);
+  checkUnique(call, options.unique);
   return options;
 }
 

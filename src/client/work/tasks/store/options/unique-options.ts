@@ -22,21 +22,20 @@ export interface UniqueOptions {
   readonly onConflict?: "keep" | "replace";
 }
 
-const uniqueFields: Rule = nested<UniqueOptions>({
+export const uniqueOptions: Rule = nested<UniqueOptions>({
   key: required(identifier),
   until: required(is.oneOf("started", "finished")),
   onConflict: is.oneOf("keep", "replace"),
   [MISPLACED]: { id: "use unique.key", ttl: "a unique key does not expire; use unique.until, or debounce" },
 });
 
-export const uniqueOptions: Rule = (value, call, name) => {
-  const checked = uniqueFields(value, call, name);
-  const { until, onConflict } = (checked ?? {}) as Partial<UniqueOptions>;
-  if (onConflict !== "replace" || until !== "started") return checked;
+/** @throws QuorateError `INVALID_ARGUMENT` if `onConflict` contradicts `until` */
+export function checkUnique(call: string, unique: UniqueOptions | undefined): void {
+  if (unique?.onConflict !== "replace" || unique.until !== "started") return;
   throw invalidArgument(
-    `${call}: ${name}.onConflict "replace" needs until: "finished"; to replace only a task that has not started, use debounce`,
+    `${call}: unique.onConflict "replace" needs until: "finished"; to replace only a task that has not started, use debounce`,
   );
-};
+}
 
 const REMEDIES = {
   "with debounce": "unique keeps the first input and debounce the last, so remove one of them",
