@@ -77,13 +77,13 @@ const rounds = parseIntegerOption("rounds", values.rounds);
 const messages = parseIntegerOption("messages", values.messages);
 const chosen = BROKERS.filter(({ name }) => name === (values.only ?? name));
 if (chosen.length === 0) exitWithUsageError(`--only is "${values.only}": use rabbitmq or kafka`);
-if (values.memory && !existsSync(new URL("../dist/client/backends", import.meta.url)))
+if (values.memory && !existsSync(new URL("../dist/backends", import.meta.url)))
   exitWithUsageError("run npm run build first");
 const missingProgram = chosen.flatMap(({ programs }) => programs.map(missing)).find(Boolean);
 if (missingProgram) exitWithUsageError(missingProgram);
 
 function moduleOf({ name }: Broker): string {
-  return import.meta.resolve(`../src/client/backends/${name}/index.ts`);
+  return import.meta.resolve(`../src/backends/${name}/index.ts`);
 }
 
 function verdict(met: boolean): string {

@@ -7,7 +7,7 @@
 import { loadavg } from "node:os";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
-import { connect } from "../src/client/backends/postgres/index.ts";
+import { connect } from "../src/backends/postgres/index.ts";
 import { FaultProxy } from "../test/support/fault-proxy.ts";
 import { PostgresServer } from "../test/support/postgres-server.ts";
 import { parseIntegerOption } from "./command-line.ts";

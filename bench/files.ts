@@ -47,7 +47,7 @@ const mib = parseIntegerOption("mib", values.mib ?? (values.memory ? "2048" : "1
 const selected = TARGETS.filter(({ name }) => name.includes(values.only));
 if (selected.length === 0)
   exitWithUsageError(`--only "${values.only}" matches none of: ${TARGETS.map(({ name }) => name).join(", ")}`);
-if (values.memory && !existsSync(join(import.meta.dirname, "../dist/client/backends/files")))
+if (values.memory && !existsSync(join(import.meta.dirname, "../dist/backends/files")))
   exitWithUsageError("run npm run build first");
 
 const scratch = await mkdtemp(join(tmpdir(), "quorate-bench-files-"));

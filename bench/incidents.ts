@@ -1,7 +1,7 @@
 /** Times one check for incidents, as the overview makes every 5 s, while finished tasks and sagas accumulate. With `--failed`, the tasks fail. */
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
-import { connect as connectPostgres } from "../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../src/backends/postgres/index.ts";
 import { checkOnce } from "../src/dashboard/checks/sample.ts";
 import { connect, type Quorate, refused, saga } from "../src/index.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";

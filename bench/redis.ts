@@ -4,7 +4,7 @@
  *   npm run bench -- redis [--check] [--no-fsync] [--runs 5] [--only TEXT]
  */
 import { parseArgs } from "node:util";
-import { connect } from "../src/client/backends/redis/index.ts";
+import { connect } from "../src/backends/redis/index.ts";
 import { DURABLE, REDIS, RedisServer } from "../test/backends/redis/server.ts";
 import { missing } from "../test/support/programs.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";

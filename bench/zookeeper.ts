@@ -6,7 +6,7 @@
  *     npm run bench -- zookeeper [--rounds 7] [--check]
  */
 import { parseArgs } from "node:util";
-import { connect, type DistributedLock } from "../src/client/backends/zookeeper/index.ts";
+import { connect, type DistributedLock } from "../src/backends/zookeeper/index.ts";
 import { KAZOO, startNativeClient } from "../test/backends/zookeeper/native/client.ts";
 import { LONG_TIMEOUTS, ZOOKEEPER, ZooKeeperServer } from "../test/backends/zookeeper/server.ts";
 import { missing } from "../test/support/programs.ts";

@@ -189,236 +189,6 @@ export { type RingOptions, ring } from "./client/placement/ring.ts";
 export type { Mark, Settled } from "./client/session/exactly-once-writer.ts";
 export type { RegistrySession, RegistrySessions } from "./client/session/session.ts";
 export { Session, type SessionOptions, type SessionSource } from "./client/session/session.ts";
-export type {
-  ResolveOptions,
-  TransactionState,
-  TransactionView,
-} from "./client/transactions/coordinator/operations.ts";
-export type { RecordedVote } from "./client/transactions/coordinator/records.ts";
-export type { Recovered } from "./client/transactions/coordinator/recovery.ts";
-export type { GlobalTransaction } from "./client/transactions/global-transaction.ts";
-export {
-  type HttpHandle,
-  type HttpParticipantOptions,
-  httpParticipant,
-} from "./client/transactions/http/http-participant.ts";
-export { type NodeRequest, type NodeResponse, nodeListener } from "./client/transactions/http/node-listener.ts";
-export {
-  type ServiceHandle,
-  type ServiceOperation,
-  type ServiceOperationOptions,
-  type ServiceOperations,
-  type ServiceWork,
-  serviceOperation,
-  serviceOperations,
-} from "./client/transactions/http/operations.ts";
-export {
-  type ParticipantHandler,
-  type ParticipantHandlerOptions,
-  participantHandler,
-  type ServiceCall,
-} from "./client/transactions/http/participant-handler.ts";
-export type { HttpSecret, HttpSecrets } from "./client/transactions/http/signature.ts";
-export type { DatabaseOptions, IsolationLevel } from "./client/transactions/isolation.ts";
-export type { GlobalTransactionOptions, TransactionsOptions } from "./client/transactions/options.ts";
-export type {
-  Branch,
-  BranchStatus,
-  Participant,
-  PreparedVote,
-  Savepoint,
-  TransactionName,
-  TransactionRecords,
-} from "./client/transactions/participant.ts";
-export { refused } from "./client/transactions/saga/errors.ts";
-export { type CancelSagaOptions, SagaHandle, type SagaStatus } from "./client/transactions/saga/handle.ts";
-export { type SagaAuditInfo, type SagaFilter, SagaOperations } from "./client/transactions/saga/operations.ts";
-export {
-  type CompensationContext,
-  SagaPlan,
-  type Stage,
-  type Step,
-  type StepContext,
-  type StepOptions,
-  type StepRetryOptions,
-  saga,
-} from "./client/transactions/saga/plan.ts";
-export type { SagaAudit, SagaEvent, SagaState, StepRecord } from "./client/transactions/saga/record.ts";
-export {
-  SagaDefinition,
-  type SagaOptions,
-  Sagas,
-  SagaType,
-  type StartSagaOptions,
-} from "./client/transactions/saga/sagas.ts";
-export { kvParticipant } from "./client/transactions/store/kv-participant.ts";
-export { storeParticipant } from "./client/transactions/store/store-participant.ts";
-export { TransactionKv, type TransactionKvOptions } from "./client/transactions/store/transaction-kv.ts";
-export { type BarrierResult } from "./client/transactions/tcc/barrier.ts";
-export {
-  type SqlBarrier,
-  type SqlBarrierOptions,
-  type SqlOutcome,
-  sqlBarrier,
-} from "./client/transactions/tcc/sql-barrier.ts";
-export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./client/transactions/tcc/store-barrier.ts";
-export { Tcc, TccPlan, type TccService, tcc } from "./client/transactions/tcc/tcc.ts";
-export { type TransactionStats, Transactions } from "./client/transactions/transactions.ts";
-export type * from "./client/work/api/interfaces.ts";
-export type { ShutdownPolicy } from "./client/work/handlers/attempts/life-cycle.ts";
-export type { BatchOptions } from "./client/work/handlers/batches/options.ts";
-export type { BatchResults } from "./client/work/handlers/batches/results.ts";
-export type { HandlerRetry, RetryFunction } from "./client/work/handlers/handler-retry.ts";
-export type { MessageFailed } from "./client/work/handlers/message-failures.ts";
-export { NonRetryableError } from "./client/work/handlers/non-retryable.ts";
-export { SharedLimit, type SharedLimitOptions } from "./client/work/handlers/shared-limit.ts";
-export type { WorkerInfo, WorkerListOptions, WorkerOutage } from "./client/work/handlers/worker-registry.ts";
-export type { CancelAllOptions } from "./client/work/operations/bulk-cancel.ts";
-export type { TaskPurgeOptions } from "./client/work/operations/bulk-remove.ts";
-export type { RetryFailedOptions } from "./client/work/operations/bulk-retry.ts";
-export type { TaskEraseOptions } from "./client/work/operations/erase.ts";
-export type { FailedTasksOptions } from "./client/work/operations/selection.ts";
-export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./client/work/queue/consumer.ts";
-export { type DeadLetter, DeadLetters } from "./client/work/queue/dead-letters.ts";
-export { Delivery } from "./client/work/queue/delivery/delivery.ts";
-export {
-  type BatchProcessorOptions,
-  type Handled,
-  type MessageBatchHandler,
-  type MessageInBatch,
-  Processor,
-  type ProcessorOptions,
-} from "./client/work/queue/processor.ts";
-export { Queue, type QueueLength, type QueueOptions, type TransactionQueue } from "./client/work/queue/queue.ts";
-export type { Sent } from "./client/work/queue/send/sender.ts";
-export type { QueuePurgeOptions } from "./client/work/queue/store/purge.ts";
-export type { SendOptions } from "./client/work/queue/store/send-options.ts";
-export {
-  type Relay,
-  type RelayOptions,
-  type RelayPublisher,
-  type RelayTarget,
-  relay,
-} from "./client/work/relay/relay.ts";
-export type { ScheduleBounds } from "./client/work/schedules/bounds.ts";
-export type { When } from "./client/work/schedules/calendar.ts";
-export type { TypedScheduleOptions } from "./client/work/schedules/schedule-input.ts";
-export {
-  type Missed,
-  type Overlap,
-  type Schedule,
-  type ScheduleOptions,
-  Schedules,
-} from "./client/work/schedules/schedules.ts";
-export type { DebounceOptions } from "./client/work/storage/debounce.ts";
-export type { MessageOperation } from "./client/work/storage/message-operations.ts";
-export type { TaskRemoveOptions } from "./client/work/tasks/admin/changes/remove.ts";
-export type { RescheduleOptions } from "./client/work/tasks/admin/changes/reschedule.ts";
-export type { TaskStages, TaskStagesOptions } from "./client/work/tasks/admin/listing/counts.ts";
-export type { TaskScanOptions, TaskScanProgress, TaskStepFilter } from "./client/work/tasks/admin/listing/filter.ts";
-export type { TaskCountOptions, TaskListOptions, TaskSummary } from "./client/work/tasks/admin/listing/list.ts";
-export type {
-  TaskPublishedOptions,
-  TaskStreamEntry,
-  TaskStreamOptions,
-} from "./client/work/tasks/admin/listing/output-reader.ts";
-export type { TaskPage, TaskPageOptions } from "./client/work/tasks/admin/listing/page.ts";
-export type { TaskPageEntry } from "./client/work/tasks/admin/listing/page-details.ts";
-export type { RunnableTasks } from "./client/work/tasks/admin/listing/runnable.ts";
-export type { TaskDetails, TaskHolder, TaskStatus } from "./client/work/tasks/admin/listing/status.ts";
-export type {
-  PendingMessage,
-  TaskGroupStatus,
-  TaskRewind,
-  TaskStep,
-  TaskTimeline,
-} from "./client/work/tasks/admin/listing/timeline.ts";
-export type {
-  TaskMessageOptions,
-  TaskMessageSent,
-  TaskStartOptions,
-} from "./client/work/tasks/admin/messages/mailbox.ts";
-export type { TaskCancelOptions } from "./client/work/tasks/admin/repair/cancel-descendants.ts";
-export type { TaskRetryOptions } from "./client/work/tasks/admin/repair/retry.ts";
-export type { TaskRewindOptions, TaskRewindResult } from "./client/work/tasks/admin/repair/rewind.ts";
-export type { StepSelector } from "./client/work/tasks/admin/repair/step-selector.ts";
-export type { PauseKeyOptions } from "./client/work/tasks/all-types.ts";
-export type { TaskStage, TaskState } from "./client/work/tasks/format/stage.ts";
-export type { OutputSource } from "./client/work/tasks/format/steps/output-format.ts";
-export type { EndedTask } from "./client/work/tasks/format/task/ending-notice.ts";
-export type { GroupCounts } from "./client/work/tasks/format/task/group-format.ts";
-export type { TaskLabels } from "./client/work/tasks/format/task/labels.ts";
-export type { TaskLog, TaskLogLine } from "./client/work/tasks/format/task/log-format.ts";
-export type { TaskMessages } from "./client/work/tasks/format/task/message-types.ts";
-export type {
-  Join,
-  StepKind,
-  TaskPostponement,
-  TaskReference,
-  TaskWait,
-} from "./client/work/tasks/format/task/record.ts";
-export type { RelayedSubmission } from "./client/work/tasks/format/task/sending-task.ts";
-export type { AttemptFailure, TaskError } from "./client/work/tasks/format/task/task-error.ts";
-export type { TaskInfo } from "./client/work/tasks/format/task/task-info.ts";
-export { type GroupListOptions, type GroupRetryOptions, TaskGroupHandle } from "./client/work/tasks/group-handle.ts";
-export { TaskHandle } from "./client/work/tasks/handle.ts";
-export type { KeyLimitChanges } from "./client/work/tasks/limits/set-limits.ts";
-export { isRequestError, type TaskRequestError } from "./client/work/tasks/request-error.ts";
-export type { ChildOptions, ChildTaskType, TaskReceiveOptions } from "./client/work/tasks/run/context.ts";
-export type { TaskStepFailed } from "./client/work/tasks/run/failure-event.ts";
-export type {
-  ChildHandle,
-  GroupItem,
-  RaceResult,
-  RunningStep,
-  RunningTask,
-  RunningTaskHandler,
-  TaskGroup,
-  TaskRequest,
-  TaskStepOptions,
-} from "./client/work/tasks/run/workflow-context.ts";
-export type { TaskOutcome } from "./client/work/tasks/store/dependencies.ts";
-export type { TaskDebounceOptions } from "./client/work/tasks/store/options/debounce-options.ts";
-export type { ErrorClass, ListedErrors } from "./client/work/tasks/store/options/error-catalog.ts";
-export type {
-  KeepLatest,
-  KeepMsByState,
-  KeyLimits,
-  SubmitOptions,
-  TaskOptions,
-  TaskSubmission,
-  TypeLimits,
-  ValidatedTaskOptions,
-} from "./client/work/tasks/store/options/options.ts";
-export type { KeyOverride } from "./client/work/tasks/store/options/override-format.ts";
-export type { TaskStepDefaults } from "./client/work/tasks/store/options/step-defaults.ts";
-export type { UniqueOptions } from "./client/work/tasks/store/options/unique-options.ts";
-export type { Follower, WhenEnded } from "./client/work/tasks/store/options/when-ended.ts";
-export type { GroupResult } from "./client/work/tasks/store/steps/group-results.ts";
-export type { TaskGuard } from "./client/work/tasks/store/task-context.ts";
-export type { TransactionTasks } from "./client/work/tasks/submitter.ts";
-export { type TaskCounts, TaskDefinition, Tasks, TaskType } from "./client/work/tasks/tasks.ts";
-export type { BatchContext, TaskBatchHandler, TaskInBatch } from "./client/work/tasks/worker/batch-task.ts";
-export type {
-  TaskCompleted,
-  TaskFailed,
-  TaskWorkerEvents,
-} from "./client/work/tasks/worker/shared/worker-events.ts";
-export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./client/work/tasks/worker/task-worker.ts";
-export type { TopicLoss } from "./client/work/topics/loss-reporter.ts";
-export type { TopicFrom } from "./client/work/topics/offset.ts";
-export type { Published, PublishOptions } from "./client/work/topics/publisher.ts";
-export { Topic, type TopicOptions } from "./client/work/topics/topic.ts";
-export { TopicConsumer, type TopicConsumerOptions } from "./client/work/topics/topic-consumer.ts";
-export { type TopicDeadLetter, TopicDeadLetters } from "./client/work/topics/topic-dead-letters.ts";
-export {
-  type TopicBatchOptions,
-  TopicGroup,
-  type TopicGroupOptions,
-  type TopicLag,
-  type TopicProcessorOptions,
-} from "./client/work/topics/topic-group.ts";
-export { TopicMessage } from "./client/work/topics/topic-message.ts";
 export type { Clock, Random, Scheduled } from "./environment.ts";
 export type { BuiltInErrorCode, ErrorCode } from "./error-codes.ts";
 export { GrpcStatus, hasCode, InvariantViolation, QuorateError } from "./errors.ts";
@@ -446,3 +216,233 @@ export {
   type WatchEvent,
 } from "./shared/wire/kv.ts";
 export type { Method } from "./shared/wire/methods.ts";
+export type {
+  ResolveOptions,
+  TransactionState,
+  TransactionView,
+} from "./transactions/coordinator/operations.ts";
+export type { RecordedVote } from "./transactions/coordinator/records.ts";
+export type { Recovered } from "./transactions/coordinator/recovery.ts";
+export type { GlobalTransaction } from "./transactions/global-transaction.ts";
+export {
+  type HttpHandle,
+  type HttpParticipantOptions,
+  httpParticipant,
+} from "./transactions/http/http-participant.ts";
+export { type NodeRequest, type NodeResponse, nodeListener } from "./transactions/http/node-listener.ts";
+export {
+  type ServiceHandle,
+  type ServiceOperation,
+  type ServiceOperationOptions,
+  type ServiceOperations,
+  type ServiceWork,
+  serviceOperation,
+  serviceOperations,
+} from "./transactions/http/operations.ts";
+export {
+  type ParticipantHandler,
+  type ParticipantHandlerOptions,
+  participantHandler,
+  type ServiceCall,
+} from "./transactions/http/participant-handler.ts";
+export type { HttpSecret, HttpSecrets } from "./transactions/http/signature.ts";
+export type { DatabaseOptions, IsolationLevel } from "./transactions/isolation.ts";
+export type { GlobalTransactionOptions, TransactionsOptions } from "./transactions/options.ts";
+export type {
+  Branch,
+  BranchStatus,
+  Participant,
+  PreparedVote,
+  Savepoint,
+  TransactionName,
+  TransactionRecords,
+} from "./transactions/participant.ts";
+export { refused } from "./transactions/saga/errors.ts";
+export { type CancelSagaOptions, SagaHandle, type SagaStatus } from "./transactions/saga/handle.ts";
+export { type SagaAuditInfo, type SagaFilter, SagaOperations } from "./transactions/saga/operations.ts";
+export {
+  type CompensationContext,
+  SagaPlan,
+  type Stage,
+  type Step,
+  type StepContext,
+  type StepOptions,
+  type StepRetryOptions,
+  saga,
+} from "./transactions/saga/plan.ts";
+export type { SagaAudit, SagaEvent, SagaState, StepRecord } from "./transactions/saga/record.ts";
+export {
+  SagaDefinition,
+  type SagaOptions,
+  Sagas,
+  SagaType,
+  type StartSagaOptions,
+} from "./transactions/saga/sagas.ts";
+export { kvParticipant } from "./transactions/store/kv-participant.ts";
+export { storeParticipant } from "./transactions/store/store-participant.ts";
+export { TransactionKv, type TransactionKvOptions } from "./transactions/store/transaction-kv.ts";
+export { type BarrierResult } from "./transactions/tcc/barrier.ts";
+export {
+  type SqlBarrier,
+  type SqlBarrierOptions,
+  type SqlOutcome,
+  sqlBarrier,
+} from "./transactions/tcc/sql-barrier.ts";
+export { type StoreBarrier, type StoreBarrierOptions, storeBarrier } from "./transactions/tcc/store-barrier.ts";
+export { Tcc, TccPlan, type TccService, tcc } from "./transactions/tcc/tcc.ts";
+export { type TransactionStats, Transactions } from "./transactions/transactions.ts";
+export type * from "./work/api/interfaces.ts";
+export type { ShutdownPolicy } from "./work/handlers/attempts/life-cycle.ts";
+export type { BatchOptions } from "./work/handlers/batches/options.ts";
+export type { BatchResults } from "./work/handlers/batches/results.ts";
+export type { HandlerRetry, RetryFunction } from "./work/handlers/handler-retry.ts";
+export type { MessageFailed } from "./work/handlers/message-failures.ts";
+export { NonRetryableError } from "./work/handlers/non-retryable.ts";
+export { SharedLimit, type SharedLimitOptions } from "./work/handlers/shared-limit.ts";
+export type { WorkerInfo, WorkerListOptions, WorkerOutage } from "./work/handlers/worker-registry.ts";
+export type { CancelAllOptions } from "./work/operations/bulk-cancel.ts";
+export type { TaskPurgeOptions } from "./work/operations/bulk-remove.ts";
+export type { RetryFailedOptions } from "./work/operations/bulk-retry.ts";
+export type { TaskEraseOptions } from "./work/operations/erase.ts";
+export type { FailedTasksOptions } from "./work/operations/selection.ts";
+export { Consumer, type ConsumerOptions, type ReceiveOptions } from "./work/queue/consumer.ts";
+export { type DeadLetter, DeadLetters } from "./work/queue/dead-letters.ts";
+export { Delivery } from "./work/queue/delivery/delivery.ts";
+export {
+  type BatchProcessorOptions,
+  type Handled,
+  type MessageBatchHandler,
+  type MessageInBatch,
+  Processor,
+  type ProcessorOptions,
+} from "./work/queue/processor.ts";
+export { Queue, type QueueLength, type QueueOptions, type TransactionQueue } from "./work/queue/queue.ts";
+export type { Sent } from "./work/queue/send/sender.ts";
+export type { QueuePurgeOptions } from "./work/queue/store/purge.ts";
+export type { SendOptions } from "./work/queue/store/send-options.ts";
+export {
+  type Relay,
+  type RelayOptions,
+  type RelayPublisher,
+  type RelayTarget,
+  relay,
+} from "./work/relay/relay.ts";
+export type { ScheduleBounds } from "./work/schedules/bounds.ts";
+export type { When } from "./work/schedules/calendar.ts";
+export type { TypedScheduleOptions } from "./work/schedules/schedule-input.ts";
+export {
+  type Missed,
+  type Overlap,
+  type Schedule,
+  type ScheduleOptions,
+  Schedules,
+} from "./work/schedules/schedules.ts";
+export type { DebounceOptions } from "./work/storage/debounce.ts";
+export type { MessageOperation } from "./work/storage/message-operations.ts";
+export type { TaskRemoveOptions } from "./work/tasks/admin/changes/remove.ts";
+export type { RescheduleOptions } from "./work/tasks/admin/changes/reschedule.ts";
+export type { TaskStages, TaskStagesOptions } from "./work/tasks/admin/listing/counts.ts";
+export type { TaskScanOptions, TaskScanProgress, TaskStepFilter } from "./work/tasks/admin/listing/filter.ts";
+export type { TaskCountOptions, TaskListOptions, TaskSummary } from "./work/tasks/admin/listing/list.ts";
+export type {
+  TaskPublishedOptions,
+  TaskStreamEntry,
+  TaskStreamOptions,
+} from "./work/tasks/admin/listing/output-reader.ts";
+export type { TaskPage, TaskPageOptions } from "./work/tasks/admin/listing/page.ts";
+export type { TaskPageEntry } from "./work/tasks/admin/listing/page-details.ts";
+export type { RunnableTasks } from "./work/tasks/admin/listing/runnable.ts";
+export type { TaskDetails, TaskHolder, TaskStatus } from "./work/tasks/admin/listing/status.ts";
+export type {
+  PendingMessage,
+  TaskGroupStatus,
+  TaskRewind,
+  TaskStep,
+  TaskTimeline,
+} from "./work/tasks/admin/listing/timeline.ts";
+export type {
+  TaskMessageOptions,
+  TaskMessageSent,
+  TaskStartOptions,
+} from "./work/tasks/admin/messages/mailbox.ts";
+export type { TaskCancelOptions } from "./work/tasks/admin/repair/cancel-descendants.ts";
+export type { TaskRetryOptions } from "./work/tasks/admin/repair/retry.ts";
+export type { TaskRewindOptions, TaskRewindResult } from "./work/tasks/admin/repair/rewind.ts";
+export type { StepSelector } from "./work/tasks/admin/repair/step-selector.ts";
+export type { PauseKeyOptions } from "./work/tasks/all-types.ts";
+export type { TaskStage, TaskState } from "./work/tasks/format/stage.ts";
+export type { OutputSource } from "./work/tasks/format/steps/output-format.ts";
+export type { EndedTask } from "./work/tasks/format/task/ending-notice.ts";
+export type { GroupCounts } from "./work/tasks/format/task/group-format.ts";
+export type { TaskLabels } from "./work/tasks/format/task/labels.ts";
+export type { TaskLog, TaskLogLine } from "./work/tasks/format/task/log-format.ts";
+export type { TaskMessages } from "./work/tasks/format/task/message-types.ts";
+export type {
+  Join,
+  StepKind,
+  TaskPostponement,
+  TaskReference,
+  TaskWait,
+} from "./work/tasks/format/task/record.ts";
+export type { RelayedSubmission } from "./work/tasks/format/task/sending-task.ts";
+export type { AttemptFailure, TaskError } from "./work/tasks/format/task/task-error.ts";
+export type { TaskInfo } from "./work/tasks/format/task/task-info.ts";
+export { type GroupListOptions, type GroupRetryOptions, TaskGroupHandle } from "./work/tasks/group-handle.ts";
+export { TaskHandle } from "./work/tasks/handle.ts";
+export type { KeyLimitChanges } from "./work/tasks/limits/set-limits.ts";
+export { isRequestError, type TaskRequestError } from "./work/tasks/request-error.ts";
+export type { ChildOptions, ChildTaskType, TaskReceiveOptions } from "./work/tasks/run/context.ts";
+export type { TaskStepFailed } from "./work/tasks/run/failure-event.ts";
+export type {
+  ChildHandle,
+  GroupItem,
+  RaceResult,
+  RunningStep,
+  RunningTask,
+  RunningTaskHandler,
+  TaskGroup,
+  TaskRequest,
+  TaskStepOptions,
+} from "./work/tasks/run/workflow-context.ts";
+export type { TaskOutcome } from "./work/tasks/store/dependencies.ts";
+export type { TaskDebounceOptions } from "./work/tasks/store/options/debounce-options.ts";
+export type { ErrorClass, ListedErrors } from "./work/tasks/store/options/error-catalog.ts";
+export type {
+  KeepLatest,
+  KeepMsByState,
+  KeyLimits,
+  SubmitOptions,
+  TaskOptions,
+  TaskSubmission,
+  TypeLimits,
+  ValidatedTaskOptions,
+} from "./work/tasks/store/options/options.ts";
+export type { KeyOverride } from "./work/tasks/store/options/override-format.ts";
+export type { TaskStepDefaults } from "./work/tasks/store/options/step-defaults.ts";
+export type { UniqueOptions } from "./work/tasks/store/options/unique-options.ts";
+export type { Follower, WhenEnded } from "./work/tasks/store/options/when-ended.ts";
+export type { GroupResult } from "./work/tasks/store/steps/group-results.ts";
+export type { TaskGuard } from "./work/tasks/store/task-context.ts";
+export type { TransactionTasks } from "./work/tasks/submitter.ts";
+export { type TaskCounts, TaskDefinition, Tasks, TaskType } from "./work/tasks/tasks.ts";
+export type { BatchContext, TaskBatchHandler, TaskInBatch } from "./work/tasks/worker/batch-task.ts";
+export type {
+  TaskCompleted,
+  TaskFailed,
+  TaskWorkerEvents,
+} from "./work/tasks/worker/shared/worker-events.ts";
+export { type TaskBatchOptions, TaskWorker, type TaskWorkerOptions } from "./work/tasks/worker/task-worker.ts";
+export type { TopicLoss } from "./work/topics/loss-reporter.ts";
+export type { TopicFrom } from "./work/topics/offset.ts";
+export type { Published, PublishOptions } from "./work/topics/publisher.ts";
+export { Topic, type TopicOptions } from "./work/topics/topic.ts";
+export { TopicConsumer, type TopicConsumerOptions } from "./work/topics/topic-consumer.ts";
+export { type TopicDeadLetter, TopicDeadLetters } from "./work/topics/topic-dead-letters.ts";
+export {
+  type TopicBatchOptions,
+  TopicGroup,
+  type TopicGroupOptions,
+  type TopicLag,
+  type TopicProcessorOptions,
+} from "./work/topics/topic-group.ts";
+export { TopicMessage } from "./work/topics/topic-message.ts";

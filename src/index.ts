@@ -70,31 +70,31 @@ export { type GrpcCheckOptions, grpcCheck } from "./client/discovery/checks/grpc
 export { type HttpCheckOptions, httpCheck } from "./client/discovery/checks/http-check.ts";
 export { tcpCheck } from "./client/discovery/checks/tcp-check.ts";
 export { type DnsOptions, type DnsServer, serveDns } from "./client/discovery/dns/serve-dns.ts";
-export type { MariadbHandle } from "./client/transactions/databases/mariadb/branch.ts";
-export type {
-  MariadbCallbackPool,
-  MariadbConnection,
-  MariadbPool,
-  MariadbResult,
-} from "./client/transactions/databases/mariadb/driver.ts";
-export {
-  type MariadbOptions,
-  type MariadbParticipant,
-  mariadb,
-  mysql,
-} from "./client/transactions/databases/mariadb/mariadb.ts";
-export type { PostgresHandle } from "./client/transactions/databases/postgres/branch.ts";
-export type { PostgresClient, PostgresPool, PostgresResult } from "./client/transactions/databases/postgres/driver.ts";
-export {
-  type PostgresOptions,
-  type PostgresParticipant,
-  postgres,
-} from "./client/transactions/databases/postgres/postgres.ts";
-export type { ThreePhaseRecovery, ThreePhaseRecoveryOptions } from "./client/transactions/three-phase/recovery.ts";
-export { threePhaseRecovery } from "./client/transactions/three-phase-recovery.ts";
 export * from "./core.ts";
 export type { Address, Logger, MemberId } from "./environment.ts";
 export type { RunningMember, StopOptions } from "./server/member/assemble.ts";
 export type { InitialMember } from "./server/member/bootstrap.ts";
 export type { MemberOptions } from "./server/member/member-options.ts";
 export type { AutoCompaction } from "./server/replica/compactor.ts";
+export type { MariadbHandle } from "./transactions/databases/mariadb/branch.ts";
+export type {
+  MariadbCallbackPool,
+  MariadbConnection,
+  MariadbPool,
+  MariadbResult,
+} from "./transactions/databases/mariadb/driver.ts";
+export {
+  type MariadbOptions,
+  type MariadbParticipant,
+  mariadb,
+  mysql,
+} from "./transactions/databases/mariadb/mariadb.ts";
+export type { PostgresHandle } from "./transactions/databases/postgres/branch.ts";
+export type { PostgresClient, PostgresPool, PostgresResult } from "./transactions/databases/postgres/driver.ts";
+export {
+  type PostgresOptions,
+  type PostgresParticipant,
+  postgres,
+} from "./transactions/databases/postgres/postgres.ts";
+export type { ThreePhaseRecovery, ThreePhaseRecoveryOptions } from "./transactions/three-phase/recovery.ts";
+export { threePhaseRecovery } from "./transactions/three-phase-recovery.ts";

@@ -7,12 +7,7 @@ const GROUPED = ["quorate", "quorate/core"];
 /** The topics in their order, each with the files or directories of src/ that declare it. The longest match applies. */
 const TOPICS = {
   "Starting and connecting": ["client/api", "client/connection", "server", "environment"],
-  "Tasks and workers": [
-    "client/work",
-    "client/context/snooze",
-    "client/context/unavailable",
-    "client/api/worker-module",
-  ],
+  "Tasks and workers": ["work", "client/context/snooze", "client/context/unavailable", "client/api/worker-module"],
   "Durable steps": [
     "format/steps",
     "store/options/error-",
@@ -20,12 +15,10 @@ const TOPICS = {
     "admin/messages",
     "admin/repair",
     "run",
-  ].map((name) => `client/work/tasks/${name}`),
-  Schedules: ["client/work/schedules"],
-  Queues: ["queue", "relay", "api/interfaces", "handlers/message-", "storage/message-"].map(
-    (name) => `client/work/${name}`,
-  ),
-  Topics: ["client/work/topics"],
+  ].map((name) => `work/tasks/${name}`),
+  Schedules: ["work/schedules"],
+  Queues: ["queue", "relay", "api/interfaces", "handlers/message-", "storage/message-"].map((name) => `work/${name}`),
+  Topics: ["work/topics"],
   "Locks, elections and barriers": ["client/coordination"],
   Partitions: ["client/coordination/partitions"],
   "Counters, IDs and rate limiters": ["atomic", "counter", "sharded", "block", "snowflake", "rate"].map(
@@ -33,8 +26,8 @@ const TOPICS = {
   ),
   "Keys, watches and sessions": ["client/kv", "client/codec", "client/session"],
   Files: ["client/files"],
-  "Distributed transactions": ["client/transactions"],
-  "Sagas and TCC": ["client/transactions/saga", "client/transactions/tcc"],
+  "Distributed transactions": ["transactions"],
+  "Sagas and TCC": ["transactions/saga", "transactions/tcc"],
   "Service discovery": ["client/discovery"],
   "Load balancing and hashing": ["client/placement"],
   "Errors, logging and monitoring": ["error", "shared/arguments", "client/telemetry", "client/connection/diagnostics"],

@@ -18,7 +18,7 @@ import {
 } from "./layers.mjs";
 
 const TEST_CODE = "(\\.test\\.ts$|/testing/)";
-const TASKS = "src/client/work/tasks";
+const TASKS = "src/work/tasks";
 const FRONT_END = `^src/(${FRONT_ENDS.join("|")})/`;
 /** The members through which a public handle reaches a type's keys and formats without an import. */
 const TYPE_INTERNALS = /\b(typeContext|childType)\b/;
@@ -64,7 +64,7 @@ export async function checkImports(root) {
     }
     if (new RegExp(FRONT_END).test(file) && !isTestCode(file)) {
       const [name] = TYPE_INTERNALS.exec(readFileSync(join(root, file), "utf8")) ?? [];
-      if (name !== undefined) problems.push(`${file}: it uses ${name}; move that code to src/client/work/operations/`);
+      if (name !== undefined) problems.push(`${file}: it uses ${name}; move that code to src/work/operations/`);
     }
   }
   if (files.length === 0) problems.push(`there are no sources in ${join(root, "src")}`);
@@ -106,7 +106,7 @@ function rules() {
         { path: `^${parent}/`, pathNot: `^${parent}/(${folders.slice(0, at + 1).join("|")})/[^/]+$` },
       ),
     );
-  const workEntries = WORK_ENTRIES.map((file) => `^src/client/work/${file}$`);
+  const workEntries = WORK_ENTRIES.map((file) => `^src/work/${file}$`);
   const names = Object.keys(MODULES);
   const pure = names.filter((name) => MODULES[name].pure);
   const layerZero = `^src/(?!(?:${ENTRY_POINTS.join("|").replaceAll(".", "\\.")})$)[^/]+\\.ts$`;
@@ -130,19 +130,19 @@ function rules() {
     ),
     // Only Nest applications load quorate/nestjs, and its decorators need Nest at import time.
     forbidden("peer-package", { path: "^src/(?!nestjs/)" }, { path: NEST }),
-    forbidden("client-to-server", { path: "^src/client/(?!api/)", pathNot: TEST_CODE }, { path: "^src/server/" }),
+    forbidden(
+      "client-to-server",
+      { path: "^src/(client/(?!api/)|work/|transactions/|backends/)", pathNot: TEST_CODE },
+      { path: "^src/server/" },
+    ),
     forbidden(
       "queue-to-tasks",
-      { path: "^src/client/work/(?!tasks/|schedules/|operations/)", pathNot: workEntries },
-      { path: "^src/client/work/(tasks|schedules)/" },
+      { path: "^src/work/(?!tasks/|schedules/|operations/)", pathNot: workEntries },
+      { path: "^src/work/(tasks|schedules)/" },
     ),
-    forbidden(
-      "work-entries",
-      { path: FRONT_END, pathNot: TEST_CODE },
-      { path: "^src/client/work/", pathNot: workEntries },
-    ),
+    forbidden("work-entries", { path: FRONT_END, pathNot: TEST_CODE }, { path: "^src/work/", pathNot: workEntries }),
     ...inOrder("task-folders", TASKS, TASK_LAYERS.flat()),
-    ...inOrder("queue-folders", "src/client/work/queue", QUEUE_FOLDERS),
+    ...inOrder("queue-folders", "src/work/queue", QUEUE_FOLDERS),
     forbidden("layer 0", { path: layerZero }, { path: "^src/", pathNot: layerZero }),
     forbidden("pure-node", { path: pureFiles, pathNot: TEST_CODE }, { dependencyTypes: ["core"] }),
     forbidden(

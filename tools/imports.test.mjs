@@ -35,12 +35,12 @@ const CLEAN = {
   "src/server/replica/replica.ts":
     'import "../consensus/engine.ts"; import "../state-machine/tree.ts"; export const r = 1;',
   "src/simulator/cluster/world.ts": 'import "../../server/replica/replica.ts";',
-  "src/client/work/tasks/tasks.ts": "export {};",
-  "src/client/work/queue/queue.ts": "export {};",
-  "src/client/work/operations.ts": 'import "./tasks/tasks.ts";',
+  "src/work/tasks/tasks.ts": "export {};",
+  "src/work/queue/queue.ts": "export {};",
+  "src/work/operations.ts": 'import "./tasks/tasks.ts";',
   "src/cli/task.ts": 'import "../client/work/operations.ts"; import type { r } from "../index.ts";',
-  "src/client/work/tasks/run/scheduler.ts": "export {};",
-  "src/client/work/tasks/run/steps/calls.ts": 'import "../scheduler.ts";',
+  "src/work/tasks/run/scheduler.ts": "export {};",
+  "src/work/tasks/run/steps/calls.ts": 'import "../scheduler.ts";',
   "src/shared/node/disk.ts": 'import "node:fs";',
 };
 
@@ -139,30 +139,20 @@ const VIOLATIONS = [
     "dev-package",
   ],
   ["shipped code importing test code", "src/server/consensus/a.ts", 'import "./testing/net.ts";', "to-test"],
-  ...["coordination", "transactions", "discovery"].map((feature) => [
+  ...["client/coordination", "transactions", "client/discovery"].map((feature) => [
     `${feature} importing another feature`,
-    `src/client/${feature}/a.ts`,
-    'import "../work/tasks/tasks.ts";',
+    `src/${feature}/a.ts`,
+    `import "${feature.replace(/\w+/g, "..")}/work/tasks/tasks.ts";`,
     "layer 7",
   ]),
-  ["sessions importing a feature", "src/client/session/a.ts", 'import "../work/tasks/tasks.ts";', "layer 6"],
-  ["steps importing the task API", "src/client/work/tasks/run/a.ts", 'import "../tasks.ts";', "task-folders"],
-  [
-    "error copies importing a run",
-    "src/client/work/tasks/run/errors/a.ts",
-    'import "../scheduler.ts";',
-    "task-folders",
-  ],
-  [
-    "a folder importing its later subfolder",
-    "src/client/work/tasks/run/a.ts",
-    'import "./steps/calls.ts";',
-    "task-folders",
-  ],
-  ["the store importing a run", "src/client/work/tasks/store/a.ts", 'import "../run/scheduler.ts";', "task-folders"],
-  ["claims importing the queue API", "src/client/work/queue/claims/a.ts", 'import "../queue.ts";', "queue-folders"],
-  ["the queue importing tasks", "src/client/work/queue/a.ts", 'import "../tasks/tasks.ts";', "queue-to-tasks"],
-  ["a shared work file importing tasks", "src/client/work/a.ts", 'import "./tasks/tasks.ts";', "queue-to-tasks"],
+  ["sessions importing a feature", "src/client/session/a.ts", 'import "../../work/tasks/tasks.ts";', "layer 6"],
+  ["steps importing the task API", "src/work/tasks/run/a.ts", 'import "../tasks.ts";', "task-folders"],
+  ["error copies importing a run", "src/work/tasks/run/errors/a.ts", 'import "../scheduler.ts";', "task-folders"],
+  ["a folder importing its later subfolder", "src/work/tasks/run/a.ts", 'import "./steps/calls.ts";', "task-folders"],
+  ["the store importing a run", "src/work/tasks/store/a.ts", 'import "../run/scheduler.ts";', "task-folders"],
+  ["claims importing the queue API", "src/work/queue/claims/a.ts", 'import "../queue.ts";', "queue-folders"],
+  ["the queue importing tasks", "src/work/queue/a.ts", 'import "../tasks/tasks.ts";', "queue-to-tasks"],
+  ["a shared work file importing tasks", "src/work/a.ts", 'import "./tasks/tasks.ts";', "queue-to-tasks"],
   [
     "the client importing the server",
     "src/client/kv/a.ts",
@@ -194,14 +184,14 @@ test("reports a module without a layer", async () => {
 });
 
 test("reports a folder of tasks/ without a layer", async () => {
-  assert.deepEqual(await problemsWith({ "src/client/work/tasks/run/utils/a.ts": "export {};" }), [
-    "src/client/work/tasks/run/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
+  assert.deepEqual(await problemsWith({ "src/work/tasks/run/utils/a.ts": "export {};" }), [
+    "src/work/tasks/run/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
   ]);
 });
 
 test("reports a front end that reaches a type's keys through a handle", async () => {
   assert.deepEqual(await problemsWith({ "src/http/a.ts": "export const keysOf = (h) => h.typeContext.keys;" }), [
-    "src/http/a.ts: it uses typeContext; move that code to src/client/work/operations/",
+    "src/http/a.ts: it uses typeContext; move that code to src/work/operations/",
   ]);
 });
 

@@ -2,7 +2,7 @@
 
 /**
  * Each module and its layer. A module imports (types included) only from lower layers, and from the modules of its own
- * layer that `sameLayer` lists. A subfolder may have a lower layer of its own, as `client/transactions/protocol` does.
+ * layer that `sameLayer` lists. A subfolder may have a lower layer of its own, as `transactions/protocol` does.
  *
  * @type {Readonly<Record<string, { layer: number, pure?: true, usesEntryPoints?: true, sameLayer?: readonly string[], npm?: readonly string[] }>>}
  */
@@ -17,13 +17,13 @@ export const MODULES = {
   encryption: { layer: 9 },
   replica: { layer: 9 },
   "simulator/cluster": { layer: 9 },
-  "client/backends": { layer: 9 },
+  backends: { layer: 9 },
   "client/api": { layer: 8 },
   "client/drivers": { layer: 8 },
   "client/coordination": { layer: 7 },
-  "client/transactions": { layer: 7 },
-  "client/transactions/protocol": { layer: 1, pure: true, sameLayer: ["server/consensus"] },
-  "client/work": { layer: 7 },
+  transactions: { layer: 7 },
+  "transactions/protocol": { layer: 1, pure: true, sameLayer: ["server/consensus"] },
+  work: { layer: 7 },
   "client/files": { layer: 7 },
   "client/discovery": { layer: 7 },
   "client/session": { layer: 6, sameLayer: ["client/telemetry"] },
@@ -53,7 +53,7 @@ export const MODULES = {
 };
 
 /**
- * The layers of `client/work/tasks` and the folders of each, lowest first. A file imports only from its own folder and
+ * The layers of `work/tasks` and the folders of each, lowest first. A file imports only from its own folder and
  * from earlier ones, and a subfolder has a place of its own. The files directly in `tasks/` are the public classes,
  * which may import all.
  */
@@ -67,16 +67,16 @@ export const TASK_LAYERS = [
   ["worker/shared", "worker/services", "worker/attempt", "worker", "worker/replay"],
 ];
 
-/** The folders of `client/work/queue`, in the same order. */
+/** The folders of `work/queue`, in the same order. */
 export const QUEUE_FOLDERS = ["store", "fleet", "claims", "delivery", "eager", "send"];
 
 /**
- * The modules through which operators act. Of `client/work`, they import only `WORK_ENTRIES`, so that each rule about stored
+ * The modules through which operators act. Of `work`, they import only `WORK_ENTRIES`, so that each rule about stored
  * tasks has one implementation. They take the public types from the package's entry points.
  */
 export const FRONT_ENDS = ["cli", "dashboard", "http"];
 
-/** The entry files of `client/work`, at most five. */
+/** The entry files of `work`, at most five. */
 export const WORK_ENTRIES = ["operations.ts", "inputs.ts", "display.ts", "hosting.ts", "backup.ts"];
 
 /** The package's entry points, which are above all layers. The other files directly in src/ are layer 0 and pure. */
@@ -94,13 +94,13 @@ export const THROUGH_PORTS = [
   "client/api",
   "client/kv",
   "client/context",
-  "client/work",
+  "work",
   "client/coordination",
   "client/discovery/registry",
-  "client/transactions/coordinator",
-  "client/transactions/saga",
-  "client/transactions/store",
-  "client/transactions/three-phase",
+  "transactions/coordinator",
+  "transactions/saga",
+  "transactions/store",
+  "transactions/three-phase",
   "client/connection/remote",
 ];
 
@@ -113,11 +113,11 @@ export const EXCEPTIONS = {
   "src/simulator/cluster/settle.ts": ["process", "setImmediate"], // waits for all pending promise callbacks, which needs the real event loop
   "src/client/context/dates.ts": ["Date"], // copies dates; the current time is never read
   "src/client/context/replay-guard.ts": ["globalThis"], // reads QUORATE_REPLAY, which no simulation sets
-  "src/client/work/schedules/calendar.ts": ["Date"], // croner's API takes dates; the current time is never read
-  "src/client/work/schedules/first-runs.ts": ["Date"], // formats a time for a warning
-  "src/client/work/tasks/run/errors/error-copy.ts": ["Date"], // copies dates; the current time is never read
-  "src/client/work/tasks/run/errors/error-reviver.ts": ["Date"], // the same
-  "src/client/work/tasks/run/parsed-input.ts": ["Date"], // copies dates; the current time is never read
+  "src/work/schedules/calendar.ts": ["Date"], // croner's API takes dates; the current time is never read
+  "src/work/schedules/first-runs.ts": ["Date"], // formats a time for a warning
+  "src/work/tasks/run/errors/error-copy.ts": ["Date"], // copies dates; the current time is never read
+  "src/work/tasks/run/errors/error-reviver.ts": ["Date"], // the same
+  "src/work/tasks/run/parsed-input.ts": ["Date"], // copies dates; the current time is never read
   "src/client/context/guesses/async-scope.ts": ["globalThis"], // looks for AsyncLocalStorage, which performs no I/O
   "src/client/context/expected-rejections.ts": ["globalThis"], // filters unhandled rejections; no result depends on it
   "src/shared/wire/byte-string.ts": ["globalThis"], // looks for a faster byte conversion with the same result as its own

@@ -78,7 +78,7 @@ test("isPure accepts the files of pure modules and layer 0, but not test code or
   };
   for (const [path, pure] of Object.entries(paths)) assert.equal(isPure(path), pure, path);
   assert.equal(
-    isPure("src/client/transactions/protocol/machine.ts"),
+    isPure("src/transactions/protocol/machine.ts"),
     true,
     "a pure subfolder of an impure module must count as pure",
   );

@@ -9,7 +9,7 @@ const CONCURRENT_BATCHES = 4;
 const STALL_MS = 5_000;
 
 const { name, kind, url, action, messages, bodyBytes, batch, partitions, prefetch } = JSON.parse(process.argv[2]);
-const { connect, bytes: codec } = await import(`../../dist/client/backends/${name}/index.js`);
+const { connect, bytes: codec } = await import(`../../dist/backends/${name}/index.js`);
 const client = await connect(url, { connectTimeoutMs: 60_000 });
 const isQueue = kind === "queue";
 const backlog = isQueue ? client.queue("backlog", { codec }) : client.topic("backlog", { codec, partitions });

@@ -1,12 +1,11 @@
 /** The counter workloads. All clients run in this process, each with its own connection. */
-import { existsSync } from "node:fs";
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
+
 import { Redis } from "ioredis";
 import pg from "pg";
-import type * as postgres from "../../src/client/backends/postgres/index.ts";
+import type * as postgres from "../../src/backends/postgres/index.ts";
 import type { Quorate } from "../../src/index.ts";
 import { PostgresServer } from "../../test/support/postgres-server.ts";
+import { entryUrl } from "../../test/upgrades/releases.ts";
 import { closedLoop, type Processes, startQuorate, startQuorateOrEtcd, startRedis } from "./servers.ts";
 import type { Run, Setup, Workload } from "./workload.ts";
 
@@ -91,9 +90,7 @@ const besideUpdate: Workload["open"] = async (setup) => {
   const { resources, build } = setup;
   const server = resources.adopt(await PostgresServer.start(), (started) => started.stop());
   if (!setup.isPeer) {
-    const source = join(build.directory, "src/client/backends/postgres/index.ts");
-    const entry = existsSync(source) ? source : join(build.directory, "dist/client/backends/postgres/index.js");
-    const { connect } = (await import(pathToFileURL(entry).href)) as typeof postgres;
+    const { connect } = (await import(entryUrl(build.directory, "./postgres"))) as typeof postgres;
     return additions([], await connectAll(setup, CLIENTS, () => connect(server.connectionString)));
   }
   await server.query(

@@ -1,12 +1,13 @@
 /** Measures the CPU time per task of Quorate and of a peer, in alternating runs. It counts clients and servers. */
+
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { join, resolve } from "node:path";
-import { pathToFileURL } from "node:url";
 import { DURABLE, REDIS, RedisServer } from "../../test/backends/redis/server.ts";
 import { ClusterUnderTest } from "../../test/support/cluster.ts";
 import { POSTGRES, PostgresServer } from "../../test/support/postgres-server.ts";
 import { missing } from "../../test/support/programs.ts";
+import { entryUrl } from "../../test/upgrades/releases.ts";
 import { exitWithUsageError } from "../command-line.ts";
 import { cpuMs } from "../cpu-time.ts";
 import { median } from "../median.ts";
@@ -27,13 +28,11 @@ const FIELDS = ["clientMs", "serverMs", "waitMs", "p99WaitMs"] as const;
 /** Enough for a hundred workers of either library. */
 const POSTGRES_SETTINGS = { max_connections: 800 };
 
-const moduleOf = (checkout: string, path: string): string => pathToFileURL(join(checkout, "src", path)).href;
-
 function members(size: number): Start {
   return async (resources, checkout) => {
     const cluster = await ClusterUnderTest.start({ size, target: "quorate", bin: join(checkout, "bin", "quorate") });
     resources.defer(() => cluster.stop());
-    return { args: [moduleOf(checkout, "index.ts"), cluster.endpoints.join()], serverMs: () => cpuMs(cluster.members) };
+    return { args: [entryUrl(checkout, "."), cluster.endpoints.join()], serverMs: () => cpuMs(cluster.members) };
   };
 }
 
@@ -44,7 +43,7 @@ function postgres(library?: string): Start {
     );
     const admin = resources.adopt(server.pool({ max: 1 }), (pool) => pool.end());
     const database = resources.use(await createDatabase(admin, server.connectionString));
-    const args = [library ?? moduleOf(checkout, "client/backends/postgres/index.ts"), database.url];
+    const args = [library ?? entryUrl(checkout, "./postgres"), database.url];
     return { args, serverMs: () => database.serverCpuMs() };
   };
 }

@@ -7,7 +7,7 @@ import { createReadStream, readFileSync } from "node:fs";
 
 const built = (entry) => import(`../../dist/${entry}.js`);
 const { connect } = await built("index");
-const storages = await built("client/backends/files/index");
+const storages = await built("backends/files/index");
 
 const { action, url, name, recipe, source, size } = JSON.parse(process.argv[2]);
 const [factory, ...args] = recipe;

@@ -1,9 +1,9 @@
 /** What one instance of the application does with each library. A process loads only the library that it measures. */
+
 import { createSocket } from "node:dgram";
 import { once } from "node:events";
-import { join } from "node:path";
-import { pathToFileURL } from "node:url";
 import type { Quorate } from "../../src/index.ts";
+import { entryUrl } from "../../test/upgrades/releases.ts";
 import { type Payload, TEXT } from "../work/subject.ts";
 
 const CONCURRENCY = 10;
@@ -77,8 +77,8 @@ export const SUBJECTS: Readonly<Record<SubjectName, Subject>> = {
 };
 
 async function connect({ url, checkout }: Setup): Promise<Quorate> {
-  const entry = url.startsWith("postgres") ? "client/backends/postgres/index.ts" : "index.ts";
-  const library = (await import(pathToFileURL(join(checkout, "src", entry)).href)) as {
+  const entry = url.startsWith("postgres") ? "./postgres" : ".";
+  const library = (await import(entryUrl(checkout, entry))) as {
     connect(url: string, options: object): Promise<Quorate>;
   };
   return await library.connect(url, { connectTimeoutMs: 60_000, timeoutMs: 60_000 });

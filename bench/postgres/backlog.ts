@@ -5,7 +5,7 @@
 import { execFile } from "node:child_process";
 import { promisify } from "node:util";
 import { build } from "esbuild";
-import { connect } from "../../src/client/backends/postgres/index.ts";
+import { connect } from "../../src/backends/postgres/index.ts";
 import { MAX_WRITES_PER_LEASE } from "../../src/client/session/ttl-leases.ts";
 import { getOverview } from "../../src/dashboard/routes/overview.ts";
 import { getTaskType, listTasks, listTaskTypes } from "../../src/dashboard/routes/tasks.ts";

@@ -1,7 +1,7 @@
 /** A worker process for `backlog.ts`: handles a number of tasks with one client, and prints its CPU time and memory as JSON. */
 import { readFileSync } from "node:fs";
 import { getHeapSpaceStatistics } from "node:v8";
-import { connect } from "../../src/client/backends/postgres/index.ts";
+import { connect } from "../../src/backends/postgres/index.ts";
 import { CONNECT_OPTIONS, QUEUE } from "./subjects.ts";
 import { CONCURRENCY } from "./workloads.ts";
 

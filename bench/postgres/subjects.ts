@@ -1,5 +1,5 @@
 /** The job libraries that the PostgreSQL benchmark compares, behind one interface. */
-import { connect } from "../../src/client/backends/postgres/index.ts";
+import { connect } from "../../src/backends/postgres/index.ts";
 import { type StartWorker, workInBatches, workSingly } from "../work/quorate-subjects.ts";
 import { BATCH_SIZE, type Payload } from "../work/subject.ts";
 

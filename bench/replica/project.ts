@@ -1,10 +1,11 @@
 /** The libraries under test, and the programs that run them in processes of their own. */
+
 import { type ChildProcess, fork } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, mkdtempSync, readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { stripTypeScriptTypes } from "node:module";
 import { dirname, join, resolve } from "node:path";
-import { pathToFileURL } from "node:url";
+import { entryUrl } from "../../test/upgrades/releases.ts";
 import { exitWithUsageError } from "../command-line.ts";
 import { installPacked } from "../packed.ts";
 import type { Job, Result, Settings } from "./programs/job.ts";
@@ -30,15 +31,11 @@ export class Project {
     options: Pick<Settings, "valueBytes" | "batchSize">,
   ): Promise<Project> {
     const directory = resolve(given ?? (await installPacked(scratch)));
-    const [folder, extension] = existsSync(join(directory, "src")) ? ["src", "ts"] : ["dist", "js"];
-    const moduleOf = (path: string): string => {
-      const file = join(directory, folder, path, `index.${extension}`);
-      return existsSync(file) ? pathToFileURL(file).href : exitWithUsageError(`${file} does not exist`);
-    };
+    if (!existsSync(join(directory, "package.json"))) exitWithUsageError(`${directory} is no checkout or package`);
     const modules = {
-      main: moduleOf(""),
-      replica: moduleOf("replica"),
-      postgres: moduleOf("client/backends/postgres"),
+      main: entryUrl(directory, "."),
+      replica: entryUrl(directory, "./replica"),
+      postgres: entryUrl(directory, "./postgres"),
     };
     // Loading TypeScript would add memory that a user's process does not use.
     for (const name of readdirSync(PROGRAMS)) {

@@ -1,5 +1,5 @@
 /** Starts stores in cgroups of their own, and connects the application's instances to each. */
-import { connect as connectPostgres } from "../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../src/backends/postgres/index.ts";
 import { connect } from "../../src/index.ts";
 import { ClusterUnderTest } from "../../test/support/cluster.ts";
 import { PostgresServer } from "../../test/support/postgres-server.ts";

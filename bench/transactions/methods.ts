@@ -2,10 +2,10 @@
 import type { Pool as MysqlPool } from "mysql2/promise";
 import type pg from "pg";
 import type { Quorate } from "../../src/client/api/quorate.ts";
-import { mariadb } from "../../src/client/transactions/databases/mariadb/mariadb.ts";
-import { postgres } from "../../src/client/transactions/databases/postgres/postgres.ts";
-import type { GlobalTransaction } from "../../src/client/transactions/global-transaction.ts";
-import type { Branch, Participant } from "../../src/client/transactions/participant.ts";
+import { mariadb } from "../../src/transactions/databases/mariadb/mariadb.ts";
+import { postgres } from "../../src/transactions/databases/postgres/postgres.ts";
+import type { GlobalTransaction } from "../../src/transactions/global-transaction.ts";
+import type { Branch, Participant } from "../../src/transactions/participant.ts";
 
 /** The number of rows that are inserted before the benchmark starts. */
 export const ROWS = 128;

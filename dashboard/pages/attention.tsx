@@ -1,8 +1,8 @@
 /** The start of the overview: incidents, failed tasks, what could not be checked, and what explains a wait. */
 
 import { type ReactNode, useState } from "react";
-import type { Remark } from "../../src/client/work/operations.ts";
 import type { Check } from "../../src/dashboard/routes/attention.ts";
+import type { Remark } from "../../src/work/operations.ts";
 import { href, Notice, Time } from "../components/index.ts";
 import { usePolled } from "../live.ts";
 

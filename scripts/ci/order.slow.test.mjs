@@ -84,7 +84,7 @@ test("soak tests and the data of earlier releases count as changed only by their
   const jobs = [soak, other, ...perRelease].map((path) => ({ id: path, path, stage: { name: "upgrades" } }));
   const selected = (isJudgedAlone) => changedJobs(jobs, new Map(), cwd, "HEAD", isJudgedAlone).map(({ id }) => id);
 
-  write("src/client/work/a.ts", "");
+  write("src/work/a.ts", "");
   assert.equal(selected().length, jobs.length);
   assert.deepEqual(selected(needsOwnChange), [other]);
   write(soak, "");

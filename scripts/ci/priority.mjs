@@ -7,7 +7,8 @@ import { suiteOf } from "../tests/suites.mjs";
 
 const REPLICATION = ["consensus", "replica", "persistence", "peers"].map((name) => `src/server/${name}`);
 const ETCD_API = ["src/server/member", "src/server/state-machine", "src/shared/grpc", "src/shared/wire"];
-const FILES = ["src/client/backends/files", "src/client/files"];
+const inClient = (...names) => names.map((name) => `src/client/${name}`);
+const FILES = ["src/backends/files", "src/client/files"];
 const DRIVERS = ["consul", "kafka", "kubernetes", "postgres", "rabbitmq", "redis", "zookeeper"];
 
 /**
@@ -15,23 +16,17 @@ const DRIVERS = ["consul", "kafka", "kubernetes", "postgres", "rabbitmq", "redis
  * A subfolder comes after its parent, and replaces its entry.
  */
 export const SUBJECTS = {
-  ...Object.fromEntries(
-    DRIVERS.map((name) => [`backends/${name}`, [`src/client/backends/${name}`, "src/client/drivers"]]),
-  ),
+  ...Object.fromEntries(DRIVERS.map((name) => [`backends/${name}`, [`src/backends/${name}`, "src/client/drivers"]])),
   ...Object.fromEntries(["file-sets", "files", "hdfs", "s3"].map((name) => [`backends/${name}`, FILES])),
   "backends/cli": ["src/cli", "src/client/drivers"],
   "backends/conformance": ["src/client/coordination", "src/client/drivers"],
-  "backends/credentials": ["src/client/backends", "src/client/connection"],
-  "backends/messages": ["src/client/work"],
-  "backends/behaviour": ["coordination", "discovery", "kv", "session", "transactions", "work"].map(
-    (name) => `src/client/${name}`,
-  ),
+  "backends/credentials": ["src/backends", "src/client/connection"],
+  "backends/messages": ["src/work"],
+  "backends/behaviour": [...inClient("coordination", "discovery", "kv", "session"), "src/transactions", "src/work"],
   "backends/cluster": ["src/client/connection"],
-  "backends/overload": ["backends", "connection", "drivers", "session", "transactions"].map(
-    (name) => `src/client/${name}`,
-  ),
+  "backends/overload": [...inClient("connection", "drivers", "session"), "src/backends", "src/transactions"],
   cli: ["bin", "src/cli"],
-  coordination: ["src/client/coordination", "src/client/work"],
+  coordination: ["src/client/coordination", "src/work"],
   "data/encryption": ["src/encryption"],
   "data/files": FILES,
   "data/replica": ["src/replica"],
@@ -43,11 +38,11 @@ export const SUBJECTS = {
   "integrations/http": ["src/http"],
   "integrations/platforms": ["scripts/package", "src/shared/node"],
   "integrations/telemetry": ["src/client/telemetry", "src/monitoring"],
-  jobs: ["src/client/context", "src/client/work"],
+  jobs: ["src/client/context", "src/work"],
   "jobs/isolated": ["src/isolated"],
-  "jobs/outages": ["src/client/work"],
+  "jobs/outages": ["src/work"],
   manual: ["docs", "examples"],
-  messaging: ["src/client/work"],
+  messaging: ["src/work"],
   server: ["deploy", "src/cli/backup", "src/cli/move", "src/cli/serve", "src/server/member"],
   "server/chaos": [...REPLICATION, "src/client/session"],
   "server/embedded": ["src/client/api", "src/server/member"],
@@ -56,18 +51,12 @@ export const SUBJECTS = {
   "server/transport": ["src/server/peers"],
   services: ["src/client/discovery", "src/client/placement"],
   "services/templates": ["src/cli/template"],
-  simulation: [
-    ...REPLICATION,
-    "src/client/coordination",
-    "src/client/transactions",
-    "src/client/work",
-    "src/simulator",
-  ],
+  simulation: [...REPLICATION, "src/client/coordination", "src/transactions", "src/work", "src/simulator"],
   "simulation/mutation": ["src/simulator"],
-  transactions: ["src/client/transactions"],
-  upgrades: [...REPLICATION, "src/client/work"],
-  workflows: ["src/client/context", "src/client/work"],
-  "workflows/replay": ["format/steps", "legacy", "run", "worker/replay"].map((name) => `src/client/work/tasks/${name}`),
+  transactions: ["src/transactions"],
+  upgrades: [...REPLICATION, "src/work"],
+  workflows: ["src/client/context", "src/work"],
+  "workflows/replay": ["format/steps", "legacy", "run", "worker/replay"].map((name) => `src/work/tasks/${name}`),
 };
 
 /** Returns the folders in which a change makes a test file urgent: its own, and those that it is about. */

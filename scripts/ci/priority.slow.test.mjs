@@ -40,7 +40,7 @@ test("the tests of folders that changed since their own last pass run first, and
       .join(" ");
   assert.equal(order(), "s3 consul kafka redis");
 
-  const second = commit("src/client/backends/redis/scripts");
+  const second = commit("src/backends/redis/scripts");
   assert.equal(order(), "redis s3 consul kafka");
   passes.get("redis").commit = second;
   passes.get("consul").time = "-";
@@ -63,7 +63,7 @@ test("without passes, the folders changed since the release run first, and the c
   const order = (list = jobs) => mostUrgentFirst(list, durations, cwd, release);
   assert.deepEqual(changedJobs(jobs, durations, cwd, release), []);
 
-  commit("src/client/backends/redis");
+  commit("src/backends/redis");
   const redis = jobs.slice(20);
   assert.deepEqual(changedJobs(jobs, durations, cwd, release), redis);
   const first = order();

@@ -23,8 +23,8 @@ const sourceOf = (entry) => join(src, `${entry}.ts`);
 /** The packages that are not bundled. Only `serve`, `template` and quorate/nestjs load them. */
 const EXTERNAL = ["eta", "pino", "yaml", "@nestjs/common", "@nestjs/core"];
 const CLI_ENTRIES = ["cli/main", "cli/simulate/worker"];
-const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("client/backends/"));
-if (BACKEND_ENTRIES.length === 0) throw new Error("no entry point is in src/client/backends: update bundle.mjs");
+const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("backends/"));
+if (BACKEND_ENTRIES.length === 0) throw new Error("no entry point is in src/backends: update bundle.mjs");
 
 /**
  * The entry modules of each use case. Modules needed by the same set of use cases share a chunk, so each use case loads
@@ -129,7 +129,7 @@ function chunked(format, dir) {
     useCases ??= Object.entries(USE_CASES).map(([label, entries]) => ({ label, ids: imported(entries, graph) }));
     const labels = useCases.filter(({ ids }) => ids.has(id)).map(({ label }) => label);
     if (labels.length === 0) return null;
-    if (id.startsWith(join(src, "client", "backends") + sep)) {
+    if (id.startsWith(join(src, "backends") + sep)) {
       throw new Error(`${id} would be loaded by "${labels[0]}": load backends with a dynamic import`);
     }
     // The client shares nearly the same modules with the CLI as with the server, and each further file costs time.

@@ -36,7 +36,7 @@ export function inlineDashboard(assets) {
 
 /** Embeds the SQL of the PostgreSQL schema. */
 export function inlineSql() {
-  const folder = "client/backends/postgres/sql";
+  const folder = "backends/postgres/sql";
   const paths = globSync("**/*.sql", { cwd: join(src, folder) }).toSorted();
   const files = paths.map((path) => [path.replaceAll(sep, "/"), readFileSync(join(src, folder, path), "utf8")]);
   const code = `const SQL_FILES = ${JSON.stringify(Object.fromEntries(files))};

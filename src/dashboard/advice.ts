@@ -1,5 +1,5 @@
 /** Words the remedies of errors for the dashboard's visitors, who have buttons and no options. */
-import type { Remedy, Wording } from "../client/work/display.ts";
+import type { Remedy, Wording } from "../work/display.ts";
 
 export const BUTTONS: Readonly<Record<Remedy["action"], string>> = {
   retry: "Retry",

@@ -1,7 +1,7 @@
 /** Applies the dashboard's own keys. Those of a supplied client never decrypt what visitors see. */
 
-import { decryptBytes, type Encrypted, writableType } from "../client/work/operations.ts";
 import type { TaskType } from "../index.ts";
+import { decryptBytes, type Encrypted, writableType } from "../work/operations.ts";
 import type { Context } from "./route.ts";
 
 /** @throws QuorateError `ENCRYPTION_KEY_MISSING` if the type is encrypted, and neither the client nor the dashboard has keys */

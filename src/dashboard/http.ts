@@ -1,8 +1,8 @@
 /** Reads JSON requests, and builds responses with the dashboard's security headers. */
 
-import { messageIn } from "../client/work/display.ts";
 import { GrpcStatus, isError, QuorateError } from "../errors.ts";
 import type { Chunks, Reply, ServedRequest } from "../shared/node/http-adapter.ts";
+import { messageIn } from "../work/display.ts";
 import { AS_BUTTONS, withoutTimeoutAdvice } from "./advice.ts";
 
 export interface Incoming extends ServedRequest {

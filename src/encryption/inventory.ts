@@ -1,20 +1,15 @@
 /** Collects what one scan of the store shows of the encryption of each task type, queue and topic. */
 
 import { decodeJson } from "../client/kv/codec.ts";
-import { OUTBOXES } from "../client/transactions/store/layout.ts";
-import { decodeOutbox } from "../client/transactions/store/staged-writes.ts";
-import {
-  CLIENT_KEYS,
-  type ClientKeys,
-  decodeClientKeys,
-  SECRET_ENTRY,
-} from "../client/work/encryption/secrets/format.ts";
-import { decodeRegistration } from "../client/work/handlers/worker-registry.ts";
-import { ENCRYPTED_FORMAT } from "../client/work/queue/store/format-version.ts";
-import { nameOf, PREFIX as SCHEDULES, tryDecodeSchedule } from "../client/work/schedules/stored-schedule.ts";
-import type { TaskReference } from "../client/work/tasks/format/task/record.ts";
-import { recipientTypeOf } from "../client/work/tasks/format/task/sending-task.ts";
 import type { ByteString, KeyValue, LeaseId } from "../shared/wire/kv.ts";
+import { OUTBOXES } from "../transactions/store/layout.ts";
+import { decodeOutbox } from "../transactions/store/staged-writes.ts";
+import { CLIENT_KEYS, type ClientKeys, decodeClientKeys, SECRET_ENTRY } from "../work/encryption/secrets/format.ts";
+import { decodeRegistration } from "../work/handlers/worker-registry.ts";
+import { ENCRYPTED_FORMAT } from "../work/queue/store/format-version.ts";
+import { nameOf, PREFIX as SCHEDULES, tryDecodeSchedule } from "../work/schedules/stored-schedule.ts";
+import type { TaskReference } from "../work/tasks/format/task/record.ts";
+import { recipientTypeOf } from "../work/tasks/format/task/sending-task.ts";
 import { type StoredItem, UsageCounts } from "./key-usage.ts";
 import { PlainValues, plainInput, type ValueCounts } from "./plain-values.ts";
 

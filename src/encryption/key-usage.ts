@@ -7,11 +7,11 @@
 
 import type { CallOptions, Store } from "../client/connection/store.ts";
 import { OperationContext } from "../client/context/operation-context.ts";
-import { fingerprintsIn, idOf, scanHeaders } from "../client/work/encryption/secrets/headers.ts";
 import { checkOptions } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { bytesOf } from "../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../shared/wire/kv.ts";
+import { fingerprintsIn, idOf, scanHeaders } from "../work/encryption/secrets/headers.ts";
 
 /** The stored values that need one encryption key. */
 export interface KeyUsage {

@@ -5,27 +5,21 @@
 
 import { decodeJson } from "../client/kv/codec.ts";
 import { malformed } from "../client/kv/errors.ts";
-import { isCiphertext } from "../client/work/encryption/message-encryption.ts";
-import { fingerprintsIn } from "../client/work/encryption/secrets/headers.ts";
-import type { AddCursor } from "../client/work/tasks/format/steps/added-items.ts";
-import { isRequest } from "../client/work/tasks/format/steps/request-format.ts";
-import { decodePage, JOURNAL } from "../client/work/tasks/format/steps/rewind-format.ts";
-import { unpackArchive } from "../client/work/tasks/format/steps/step-archive.ts";
-import {
-  decodeItem,
-  idempotencyKey,
-  OWN_RESULTS,
-  PATHS,
-  type Step,
-} from "../client/work/tasks/format/steps/step-format.ts";
-import { decodeHistory, decodeRecord, parseCheckpoint } from "../client/work/tasks/format/task/format.ts";
-import { decodeCopy, sourceType } from "../client/work/tasks/format/task/outcome-copy.ts";
-import type { History, Job } from "../client/work/tasks/format/task/record.ts";
-import { recipientTypeOf, type SendingInput } from "../client/work/tasks/format/task/sending-task.ts";
-import { ciphertextOf } from "../client/work/tasks/store/value-envelope.ts";
-import { decodeRecord as decodeMessage } from "../client/work/topics/record.ts";
 import { byteStringOfText } from "../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../shared/wire/kv.ts";
+import { isCiphertext } from "../work/encryption/message-encryption.ts";
+import { fingerprintsIn } from "../work/encryption/secrets/headers.ts";
+import type { AddCursor } from "../work/tasks/format/steps/added-items.ts";
+import { isRequest } from "../work/tasks/format/steps/request-format.ts";
+import { decodePage, JOURNAL } from "../work/tasks/format/steps/rewind-format.ts";
+import { unpackArchive } from "../work/tasks/format/steps/step-archive.ts";
+import { decodeItem, idempotencyKey, OWN_RESULTS, PATHS, type Step } from "../work/tasks/format/steps/step-format.ts";
+import { decodeHistory, decodeRecord, parseCheckpoint } from "../work/tasks/format/task/format.ts";
+import { decodeCopy, sourceType } from "../work/tasks/format/task/outcome-copy.ts";
+import type { History, Job } from "../work/tasks/format/task/record.ts";
+import { recipientTypeOf, type SendingInput } from "../work/tasks/format/task/sending-task.ts";
+import { ciphertextOf } from "../work/tasks/store/value-envelope.ts";
+import { decodeRecord as decodeMessage } from "../work/topics/record.ts";
 
 export interface ValueCounts {
   plain: number;

@@ -1,6 +1,6 @@
 /** What to wait for or to do when the report blocks a step. */
 
-import { SECRET_ENTRY } from "../client/work/encryption/secrets/format.ts";
+import { SECRET_ENTRY } from "../work/encryption/secrets/format.ts";
 
 export const REMEDIES = {
   values:

@@ -1,8 +1,8 @@
 /** Says which changes to the encryption are safe. Whatever the store leaves in doubt makes a step unsafe. */
 
 import type { CallOptions, Store } from "../client/connection/store.ts";
-import type { ClientKeys } from "../client/work/encryption/secrets/format.ts";
-import { idOf } from "../client/work/encryption/secrets/headers.ts";
+import type { ClientKeys } from "../work/encryption/secrets/format.ts";
+import { idOf } from "../work/encryption/secrets/headers.ts";
 import { Inventory, type TypeInventory } from "./inventory.ts";
 import { type KeyUsage, storedItems } from "./key-usage.ts";
 import { REMEDIES, turnedOffRemedy } from "./remedies.ts";

@@ -5,9 +5,9 @@
  * `attempts: 1` could make it run twice. Such an attempt is polled instead. No other file looks behind the public context.
  */
 import { clearInterval, setInterval } from "node:timers";
-import type { Attempt } from "../client/work/tasks/worker/attempt/attempt.ts";
-import { attemptOf } from "../client/work/tasks/worker/attempt/handler-context.ts";
 import { warnOnce } from "../shared/arguments/warning.ts";
+import type { Attempt } from "../work/tasks/worker/attempt/attempt.ts";
+import { attemptOf } from "../work/tasks/worker/attempt/handler-context.ts";
 import type { Kind } from "./contexts.ts";
 
 const POLL_MS = 20;

@@ -1,8 +1,8 @@
 /** What a handler receives in a child process, for each kind of caller. */
 
-import type { ReceivedMessage } from "../client/work/api/interfaces.ts";
-import type { RunningStep } from "../client/work/tasks/run/workflow-context.ts";
-import type { TaskContext } from "../client/work/tasks/store/task-context.ts";
+import type { ReceivedMessage } from "../work/api/interfaces.ts";
+import type { RunningStep } from "../work/tasks/run/workflow-context.ts";
+import type { TaskContext } from "../work/tasks/store/task-context.ts";
 
 /** A task's context in a child process. It has no durable steps. */
 export interface IsolatedTask<State = unknown> extends TaskContext<State> {}

@@ -2,8 +2,9 @@
  * Makes an ordinary handler that runs a module in child processes. The worker keeps the session, claims and timers, and a
  * child has no connection to the store.
  */
-import type { ReceivedMessage } from "../client/work/api/interfaces.ts";
+
 import { warnOnce } from "../shared/arguments/warning.ts";
+import type { ReceivedMessage } from "../work/api/interfaces.ts";
 import { Call, type Context } from "./call.ts";
 import type { IsolatedMessage, IsolatedStep, IsolatedTask, Kind } from "./contexts.ts";
 import { type IsolatedOptions, settingsOf } from "./options.ts";

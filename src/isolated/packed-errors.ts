@@ -3,10 +3,10 @@
 import { inspect } from "node:util";
 import { SnoozeError } from "../client/context/snooze.ts";
 import { UnavailableError } from "../client/context/unavailable.ts";
-import { NonRetryableError } from "../client/work/handlers/non-retryable.ts";
 import { isError, QuorateError } from "../errors.ts";
 import { ClassRegistry } from "../shared/arguments/classes.ts";
 import { scalarJsonOf } from "../shared/arguments/error-filters.ts";
+import { NonRetryableError } from "../work/handlers/non-retryable.ts";
 import { instanceOf, restore, type Substitute } from "./replicas.ts";
 import { isClonedWhole, type Portable, portable } from "./values.ts";
 

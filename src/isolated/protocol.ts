@@ -1,7 +1,7 @@
 /** The messages between a worker and its child, which runs one call at a time. */
 
 import type { Carrier } from "../client/telemetry/carrier.ts";
-import type { TaskInfo } from "../client/work/tasks/format/task/task-info.ts";
+import type { TaskInfo } from "../work/tasks/format/task/task-info.ts";
 import type { Kind } from "./contexts.ts";
 import type { Packed } from "./packed-errors.ts";
 import type { Replica } from "./replicas.ts";

@@ -2,13 +2,7 @@
  * The method decorators. They record declarations by prototype and method name, not on the function, so that another
  * decorator can replace the function before or after them.
  */
-import { batchOption } from "../client/work/handlers/batches/declared.ts";
-import { CONSUMER } from "../client/work/queue/delivery/consumer-options.ts";
-import { PROCESSING } from "../client/work/queue/processor.ts";
-import { QUEUE } from "../client/work/queue/queue.ts";
-import { checkSchedule } from "../client/work/schedules/check-schedule.ts";
-import { TASK } from "../client/work/tasks/store/options/options.ts";
-import { WORKER } from "../client/work/tasks/worker/task-worker.ts";
+
 import type {
   BatchOptions,
   ListedErrors,
@@ -19,6 +13,13 @@ import type {
 } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
+import { batchOption } from "../work/handlers/batches/declared.ts";
+import { CONSUMER } from "../work/queue/delivery/consumer-options.ts";
+import { PROCESSING } from "../work/queue/processor.ts";
+import { QUEUE } from "../work/queue/queue.ts";
+import { checkSchedule } from "../work/schedules/check-schedule.ts";
+import { TASK } from "../work/tasks/store/options/options.ts";
+import { WORKER } from "../work/tasks/worker/task-worker.ts";
 import type { QueueRegistration, TaskRegistration } from "./options.ts";
 
 /** Options of the worker and, unless `registerTask` lists the type, of the task type. The type argument has no effect. */

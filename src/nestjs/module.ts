@@ -8,12 +8,12 @@
  */
 import type { DynamicModule, FactoryProvider, Provider, Type } from "@nestjs/common";
 import { ModulesContainer } from "@nestjs/core";
-import { QUEUE } from "../client/work/queue/queue.ts";
-import { TASK } from "../client/work/tasks/store/options/options.ts";
 import { connect, Quorate, type QuorateOptions, start } from "../index.ts";
 import { checkOptions, invalidArgument, MISPLACED, required } from "../shared/arguments/check.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { logOf } from "../shared/arguments/warning.ts";
+import { QUEUE } from "../work/queue/queue.ts";
+import { TASK } from "../work/tasks/store/options/options.ts";
 import { Dashboards } from "./dashboard-controller.ts";
 import {
   ASYNC_MODULE,

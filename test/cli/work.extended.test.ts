@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, afterEach, before, describe, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
-import { saga } from "../../src/client/transactions/saga/plan.ts";
+import { saga } from "../../src/transactions/saga/plan.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { type CommandOutcome, quorate, RunningCommand } from "./command.ts";

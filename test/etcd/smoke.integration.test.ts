@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import { connect, NonRetryableError, type Quorate, saga } from "../../src/index.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/transactions/testing/memory-participant.ts";
 import { MessageSuite } from "../backends/messages/context.ts";
 import { delivery } from "../backends/messages/delivery.ts";
 import { LIMIT } from "../backends/messages/steps.ts";

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import type { TaskContext } from "../../src/client/work/tasks/store/task-context.ts";
 import type { TxnRequest } from "../../src/shared/wire/kv.ts";
+import type { TaskContext } from "../../src/work/tasks/store/task-context.ts";
 import { addClient } from "./program.ts";
 
 const HOUR_MS = 3_600_000;

@@ -4,8 +4,8 @@ import { AsyncLocalStorage } from "node:async_hooks";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
-import type { RunningTaskHandler } from "../../src/client/work/tasks/run/workflow-context.ts";
-import type { TaskWorkerOptions } from "../../src/client/work/tasks/worker/task-worker.ts";
+import type { RunningTaskHandler } from "../../src/work/tasks/run/workflow-context.ts";
+import type { TaskWorkerOptions } from "../../src/work/tasks/worker/task-worker.ts";
 import { addClient } from "./program.ts";
 
 const never = () => new Promise<never>(() => undefined);

@@ -141,7 +141,7 @@ test("many failures are counted, do not hide another type's, and do not silence 
 test("the count of omitted failures is written when the process exits", async () => {
   const from = (path) => JSON.stringify(import.meta.resolve(`../../src/${path}.ts`));
   const program = `
-    import { FailureLog } from ${from("client/work/handlers/failure-log")};
+    import { FailureLog } from ${from("work/handlers/failure-log")};
     const clock = { now: () => 0, after: () => undefined };
     const log = new FailureLog(clock, "queue");
     for (let at = 0; at < 12; at++) log.report("message", { id: "a", attempt: 1, reason: "no" });`;

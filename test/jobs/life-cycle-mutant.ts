@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 
 export const TABLE: string = readFileSync(
-  new URL("../../src/client/work/handlers/attempts/life-cycle.ts", import.meta.url),
+  new URL("../../src/work/handlers/attempts/life-cycle.ts", import.meta.url),
   "utf8",
 );
 const ANCHOR = "export function advance(";

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
-import { NonRetryableError } from "../../src/client/work/handlers/non-retryable.ts";
-import { SharedLimit } from "../../src/client/work/handlers/shared-limit.ts";
+import { NonRetryableError } from "../../src/work/handlers/non-retryable.ts";
+import { SharedLimit } from "../../src/work/handlers/shared-limit.ts";
 import { addClient } from "./program.ts";
 
 class World extends MemoryWorld {

@@ -5,9 +5,9 @@ import { deserialize, serialize } from "node:v8";
 import { z } from "zod";
 import { structured } from "../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { readable } from "../../src/client/work/tasks/readable.ts";
 import { json, NonRetryableError } from "../../src/core.ts";
 import { encrypted } from "../../src/encryption/index.ts";
+import { readable } from "../../src/work/tasks/readable.ts";
 import { captureWarnings } from "../manual/arguments/support.ts";
 import { addClient } from "./program.ts";
 

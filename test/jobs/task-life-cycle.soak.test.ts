@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { test } from "node:test";
-import { actionOf } from "../../src/client/work/handlers/attempts/life-cycle.ts";
+import { actionOf } from "../../src/work/handlers/attempts/life-cycle.ts";
 import { TABLE, tableWith } from "./life-cycle-mutant.ts";
 
 const EVENTS = Array.from(TABLE.matchAll(/case "(\w+)":/g), ([, event]) => event);

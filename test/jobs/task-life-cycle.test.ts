@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { attemptOf } from "../../src/client/work/tasks/worker/attempt/handler-context.ts";
 import { GrpcStatus, NonRetryableError, QuorateError, snooze } from "../../src/core.ts";
+import { attemptOf } from "../../src/work/tasks/worker/attempt/handler-context.ts";
 import { never, setUpHandler } from "../workflows/handler-fixture.ts";
 import { addClient } from "./program.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { OperationContext } from "../../src/client/context/operation-context.ts";
-import { Capacity } from "../../src/client/work/queue/send/capacity.ts";
+import { Capacity } from "../../src/work/queue/send/capacity.ts";
 import { TransactionWorld } from "../transactions/coordinator/world.ts";
 
 const FULL = { code: "QUEUE_FULL" };

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { viewSettings } from "../../src/client/work/tasks/admin/listing/settings-view.ts";
 import { Quorate } from "../../src/core.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { logOf } from "../../src/shared/arguments/warning.ts";
+import { viewSettings } from "../../src/work/tasks/admin/listing/settings-view.ts";
 import { storedUnder } from "../workflows/store-faults.ts";
 
 const [MINUTE, DAY] = [60_000, 86_400_000];

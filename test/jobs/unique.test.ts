@@ -1,7 +1,7 @@
 /** Tests the submit option `unique`. `unique.integration.test.ts` has the endings, starts and races. */
 import assert from "node:assert/strict";
 import { inspect } from "node:util";
-import { PATHS } from "../../src/client/work/tasks/format/steps/step-format.ts";
+import { PATHS } from "../../src/work/tasks/format/steps/step-format.ts";
 import { addClient } from "./program.ts";
 import { FINISHED, fail, hang, markers, STARTED, scenario, work } from "./unique-cases.ts";
 

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { SharedLimit } from "../../src/client/work/handlers/shared-limit.ts";
+import { SharedLimit } from "../../src/work/handlers/shared-limit.ts";
 
 const VIDEO_MS = 300_000;
 const names = (prefix: string, count: number) => Array.from({ length: count }, (_, n) => `${prefix} ${n}`);

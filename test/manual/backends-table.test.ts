@@ -4,16 +4,16 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { consulCapabilities } from "../../src/client/backends/consul/capabilities.ts";
-import { sessionTerms } from "../../src/client/backends/consul/session-terms.ts";
-import { KAFKA_CAPABILITIES } from "../../src/client/backends/kafka/capabilities.ts";
-import { kubernetesCapabilities } from "../../src/client/backends/kubernetes/capabilities.ts";
-import { RABBITMQ_CAPABILITIES } from "../../src/client/backends/rabbitmq/capabilities.ts";
-import { redisCapabilities } from "../../src/client/backends/redis/capabilities.ts";
-import { zooKeeperCapabilities } from "../../src/client/backends/zookeeper/capabilities.ts";
+import { consulCapabilities } from "../../src/backends/consul/capabilities.ts";
+import { sessionTerms } from "../../src/backends/consul/session-terms.ts";
+import { KAFKA_CAPABILITIES } from "../../src/backends/kafka/capabilities.ts";
+import { kubernetesCapabilities } from "../../src/backends/kubernetes/capabilities.ts";
+import { RABBITMQ_CAPABILITIES } from "../../src/backends/rabbitmq/capabilities.ts";
+import { redisCapabilities } from "../../src/backends/redis/capabilities.ts";
+import { zooKeeperCapabilities } from "../../src/backends/zookeeper/capabilities.ts";
 import { storeCapabilities } from "../../src/client/coordination/capabilities.ts";
 import { DEFAULT_TTL_MS } from "../../src/client/drivers/connect.ts";
-import { STORE_QUEUE, STORE_TOPIC } from "../../src/client/work/api/capabilities.ts";
+import { STORE_QUEUE, STORE_TOPIC } from "../../src/work/api/capabilities.ts";
 import { read } from "./page.ts";
 
 const COLUMNS = {

@@ -6,7 +6,7 @@ import { existsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
-import { connect } from "../../src/client/backends/postgres/index.ts";
+import { connect } from "../../src/backends/postgres/index.ts";
 import { checkOnce } from "../../src/dashboard/checks/sample.ts";
 import { eventually } from "../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";

@@ -7,9 +7,9 @@ import { read, root } from "./page.ts";
 /** The files that pass a variable to `namePrefix`, with the values that it takes. */
 const VARIABLE_KINDS: Readonly<Record<string, readonly string[]>> = {
   "src/client/kv/names.ts": [],
-  "src/client/transactions/saga/record.ts": ["saga", "tcc"],
-  "src/client/work/queue/queue.ts": ["queue", "task"],
-  "src/client/work/handlers/worker-registry.ts": ["queue", "task"],
+  "src/transactions/saga/record.ts": ["saga", "tcc"],
+  "src/work/queue/queue.ts": ["queue", "task"],
+  "src/work/handlers/worker-registry.ts": ["queue", "task"],
 };
 
 /** Strings that start like a key, but are inner parts of keys, media types, module names and so on. */
@@ -29,7 +29,7 @@ const NOT_PREFIXES = [
 ];
 
 /** Other backends have their own layouts. PostgreSQL stores the same keys as Quorate and etcd. */
-const sources = globSync(["src/client/**/*.ts", "src/replica/replica.ts"], { cwd: root })
+const sources = globSync(["src/{client,work,transactions,backends}/**/*.ts", "src/replica/replica.ts"], { cwd: root })
   .filter((file) => !/\.test\.ts$|\/testing\/|\/backends\/(?!postgres\/)/.test(file))
   .map((file) => ({ file, code: read(file).replace(/^ *(\/\*|\*|\/\/).*|from ".*"/gm, "") }));
 

@@ -4,7 +4,7 @@ import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { connect } from "../../src/client/backends/postgres/index.ts";
+import { connect } from "../../src/backends/postgres/index.ts";
 import { succeeds } from "../backends/postgres/run-cli.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";

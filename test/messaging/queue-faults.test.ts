@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import type { Queue } from "../../src/client/work/queue/queue.ts";
+import type { Queue } from "../../src/work/queue/queue.ts";
 import { addClient } from "../jobs/program.ts";
 
 const SESSION_MS = 120_000;

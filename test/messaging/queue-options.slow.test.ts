@@ -6,9 +6,9 @@ import { Quorate } from "../../src/client/api/quorate.ts";
 import { retryDelayMs, retryPolicy } from "../../src/client/connection/retry-policy.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { bytes, json } from "../../src/client/kv/codec.ts";
-import type { Delivery } from "../../src/client/work/queue/delivery/delivery.ts";
 import { SeededRandom } from "../../src/server/consensus/random.ts";
 import { VirtualRandom } from "../../src/simulator/virtual/random.ts";
+import type { Delivery } from "../../src/work/queue/delivery/delivery.ts";
 import { addClient } from "../jobs/program.ts";
 
 function setUp(seed = 1): { readonly world: MemoryWorld; readonly q: Quorate } {

@@ -3,8 +3,8 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { CallOptions } from "../../src/client/context/call-options.ts";
 import { OperationContext } from "../../src/client/context/operation-context.ts";
-import { STORE_QUEUE } from "../../src/client/work/api/capabilities.ts";
-import { type RelayTarget, relay } from "../../src/client/work/relay/relay.ts";
+import { STORE_QUEUE } from "../../src/work/api/capabilities.ts";
+import { type RelayTarget, relay } from "../../src/work/relay/relay.ts";
 import { addClient } from "../jobs/program.ts";
 
 test("a relay moves a large message whose send needs more than the first timeout", async () => {

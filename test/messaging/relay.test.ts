@@ -6,12 +6,12 @@ import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts
 import { permissionDenied, unavailable } from "../../src/client/drivers/errors.ts";
 import { bytes, json } from "../../src/client/kv/codec.ts";
 import { outcomeUnknown } from "../../src/client/session/errors.ts";
-import { STORE_QUEUE } from "../../src/client/work/api/capabilities.ts";
-import type { MessageCapabilities } from "../../src/client/work/api/interfaces.ts";
-import type { SendOptions } from "../../src/client/work/queue/store/send-options.ts";
-import { type RelayTarget, relay } from "../../src/client/work/relay/relay.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { invalidArgument } from "../../src/shared/arguments/check.ts";
+import { STORE_QUEUE } from "../../src/work/api/capabilities.ts";
+import type { MessageCapabilities } from "../../src/work/api/interfaces.ts";
+import type { SendOptions } from "../../src/work/queue/store/send-options.ts";
+import { type RelayTarget, relay } from "../../src/work/relay/relay.ts";
 import { addClient } from "../jobs/program.ts";
 
 const EMPTY = { ready: 0, grouped: 0, delayed: 0, held: 0, dead: 0 };

@@ -3,10 +3,10 @@ import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { bytes, json } from "../../src/client/kv/codec.ts";
-import type { Topic } from "../../src/client/work/topics/topic.ts";
-import type { TopicConsumer } from "../../src/client/work/topics/topic-consumer.ts";
-import type { TopicMessage } from "../../src/client/work/topics/topic-message.ts";
 import { SeededRandom } from "../../src/server/consensus/random.ts";
+import type { Topic } from "../../src/work/topics/topic.ts";
+import type { TopicConsumer } from "../../src/work/topics/topic-consumer.ts";
+import type { TopicMessage } from "../../src/work/topics/topic-message.ts";
 
 interface TestClient extends MemoryClient {
   readonly q: Quorate;

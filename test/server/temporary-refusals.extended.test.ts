@@ -6,12 +6,12 @@ import type { AddressInfo } from "node:net";
 import { describe, type TestContext, test } from "node:test";
 import { connect } from "../../src/client/api/connect.ts";
 import type { Quorate } from "../../src/client/api/quorate.ts";
-import { relay } from "../../src/client/work/relay/relay.ts";
 import {
   AlarmRequest_AlarmAction,
   AlarmType,
   Maintenance,
 } from "../../src/shared/wire/gen/etcdserverpb/maintenance_pb.ts";
+import { relay } from "../../src/work/relay/relay.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { missingTarget, type TargetName } from "../support/target.ts";

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { serviceFetch } from "../../src/client/discovery/adapters/service-fetch.ts";
-import { httpParticipant } from "../../src/client/transactions/http/http-participant.ts";
-import { participantHandler } from "../../src/client/transactions/http/participant-handler.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import { nodeClock } from "../../src/shared/node/clock.ts";
+import { httpParticipant } from "../../src/transactions/http/http-participant.ts";
+import { participantHandler } from "../../src/transactions/http/participant-handler.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/transactions/testing/memory-participant.ts";
 import { realServices } from "./real-time.ts";
 
 const secret = "correct horse battery staple";

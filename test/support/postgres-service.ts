@@ -2,8 +2,8 @@
  * PostgreSQL for the suites that all backends share: direct, or behind PgBouncer in transaction mode. The server is
  * hardened, and the clients' role has only what `quorate migrate --grant` gives.
  */
-import { DEFAULT_SCHEMA, schemaNamed } from "../../src/client/backends/postgres/sql/schema.ts";
-import { grantScript, migrationScript } from "../../src/client/backends/postgres/sql/script.ts";
+import { DEFAULT_SCHEMA, schemaNamed } from "../../src/backends/postgres/sql/schema.ts";
+import { grantScript, migrationScript } from "../../src/backends/postgres/sql/script.ts";
 import { PGBOUNCER, Pgbouncer } from "./pgbouncer.ts";
 import { APP_ROLE, POSTGRES, PostgresServer, type PostgresServerOptions } from "./postgres-server.ts";
 import { missing } from "./programs.ts";

@@ -1,9 +1,9 @@
 /** The SQL with which releases created the versions of the PostgreSQL schema, from their fixtures. */
 import { globSync, readFileSync } from "node:fs";
 import { join } from "node:path";
-import { SCHEMA_VERSION } from "../../src/client/backends/postgres/sql/migrations.ts";
-import { DEFAULT_SCHEMA, type Schema, schemaNamed } from "../../src/client/backends/postgres/sql/schema.ts";
-import { migrationScript } from "../../src/client/backends/postgres/sql/script.ts";
+import { SCHEMA_VERSION } from "../../src/backends/postgres/sql/migrations.ts";
+import { DEFAULT_SCHEMA, type Schema, schemaNamed } from "../../src/backends/postgres/sql/schema.ts";
+import { migrationScript } from "../../src/backends/postgres/sql/script.ts";
 
 const FIXTURES = join(import.meta.dirname, "../upgrades/fixtures");
 

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect as connectPostgres } from "../../src/client/backends/postgres/index.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
+import { connect as connectPostgres } from "../../src/backends/postgres/index.ts";
 import { connect, json, kvParticipant, put } from "../../src/index.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/transactions/testing/memory-participant.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { MemoryDatabase, MemoryParticipant } from "../../src/client/transactions/testing/memory-participant.ts";
 import { connect, kvParticipant, put } from "../../src/index.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../src/transactions/testing/memory-participant.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { ETCDCTL, missing, output } from "../support/programs.ts";
 

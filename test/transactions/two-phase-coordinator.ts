@@ -2,8 +2,9 @@
  * A process that runs each two-phase transfer up to its kill point, tells its parent, and waits for SIGKILL. Writes
  * beyond the kill point never leave the process. `three-phase/coordinator.ts` is its counterpart.
  */
-import { StoreParticipant } from "../../src/client/transactions/store/store-participant.ts";
+
 import { connect, type Participant } from "../../src/index.ts";
+import { StoreParticipant } from "../../src/transactions/store/store-participant.ts";
 import { moveMoney } from "./move-money.ts";
 import { participantAt } from "./participants/participant-at.ts";
 import type { CoordinatorSettings, KillPoint, Step } from "./three-phase/transfer.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { describe, test } from "node:test";
-import { connect as connectPostgres } from "../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../src/backends/postgres/index.ts";
 import * as api from "../../src/index.ts";
 import { quorate } from "../cli/command.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";

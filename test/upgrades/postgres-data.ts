@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { globSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { connect } from "../../src/client/backends/postgres/index.ts";
+import { connect } from "../../src/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
 import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
-import * as current from "../../src/client/backends/postgres/index.ts";
-import { schemaNamed } from "../../src/client/backends/postgres/sql/schema.ts";
-import { migrationScript, SCHEMA_VERSION } from "../../src/client/backends/postgres/sql/script.ts";
+import * as current from "../../src/backends/postgres/index.ts";
+import { schemaNamed } from "../../src/backends/postgres/sql/schema.ts";
+import { migrationScript, SCHEMA_VERSION } from "../../src/backends/postgres/sql/script.ts";
 import { LIMIT } from "../backends/postgres/clients.ts";
 import { endBroadcasts, WITHIN } from "../backends/postgres/routing-support.ts";
 import { eventually } from "../support/eventually.ts";

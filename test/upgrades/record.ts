@@ -16,7 +16,7 @@ import { quorate, RunningCommand } from "../cli/command.ts";
 import { PostgresServer } from "../support/postgres-server.ts";
 import { type Contents, READER, ROOT, type Run, readHistory, readKeys, SCENARIOS } from "./contents.ts";
 import { crashWithInboxRows, dump } from "./postgres.ts";
-import { checkOut, ENGINES, FIXTURES, importEntryPoint, temporaryDirectory } from "./releases.ts";
+import { checkOut, ENGINES, entryUrl, FIXTURES, importEntryPoint, temporaryDirectory } from "./releases.ts";
 import { limitedRetries } from "./scenarios/limited-retries.ts";
 import type { Api } from "./scenarios/scenario.ts";
 import { Server } from "./server.ts";
@@ -192,7 +192,7 @@ async function writeAndMove(q: Quorate, store: string): Promise<Contents> {
 
 /** Writes the script that leads to the release's version of the PostgreSQL schema, and its checksum in the format of `sha256sum`. */
 async function recordMigrations(): Promise<void> {
-  const loadSql = (file: string) => import(join(checkout, "src/client/backends/postgres/sql", file));
+  const loadSql = (file: string) => import(new URL(`sql/${file}`, entryUrl(checkout, "./postgres")).href);
   const [{ SCHEMA_VERSION, migrationScript }, { schemaNamed }] = [
     await loadSql("script.ts"),
     await loadSql("schema.ts"),

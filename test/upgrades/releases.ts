@@ -15,6 +15,7 @@ import {
 } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
+import { pathToFileURL } from "node:url";
 import { missing } from "../support/programs.ts";
 import { cached } from "./cache.ts";
 
@@ -140,7 +141,13 @@ export function importLatest<T>(subpath: string): Promise<T> {
 }
 
 export async function importEntryPoint<T>(checkout: string, subpath: string): Promise<T> {
-  const source = entryPoints(checkout)[subpath];
-  if (source === undefined) throw new Error(`${checkout}/package.json does not export "${subpath}"`);
-  return (await import(join(checkout, source))) as T;
+  return (await import(entryUrl(checkout, subpath))) as T;
+}
+
+/** Returns the URL of an entry point in a checkout or in an installed package. Their folders differ between releases. */
+export function entryUrl(directory: string, subpath: string): string {
+  const source = entryPoints(directory)[subpath];
+  if (source === undefined) throw new Error(`${directory}/package.json does not export "${subpath}"`);
+  const file = existsSync(join(directory, "src")) ? source : source.replace(/^\.\/src\/(.*)\.ts$/, "dist/$1.js");
+  return pathToFileURL(join(directory, file)).href;
 }

@@ -1,8 +1,8 @@
 /** A cleanup is an ordinary step, and a cancelled task never returns to its normal path. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Attempt } from "../../src/client/work/tasks/worker/attempt/attempt.ts";
 import { NonRetryableError, snooze, unavailable } from "../../src/core.ts";
+import { Attempt } from "../../src/work/tasks/worker/attempt/attempt.ts";
 import { addClient } from "../jobs/program.ts";
 import { setUpHandler } from "./handler-fixture.ts";
 import { denyWrites } from "./store-faults.ts";

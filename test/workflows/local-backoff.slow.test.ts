@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { unavailable } from "../../src/client/context/unavailable.ts";
-import { MAX_PARKED_RUNS } from "../../src/client/work/tasks/worker/shared/run-slots.ts";
+import { MAX_PARKED_RUNS } from "../../src/work/tasks/worker/shared/run-slots.ts";
 import { never, setUpHandler } from "./handler-fixture.ts";
 
 /** Behaves as p-limit does. */

@@ -1,7 +1,7 @@
 /** Tests messages that start a task or are never received, and the retry of a child whose parent has moved on. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { PATHS } from "../../src/client/work/tasks/format/steps/step-format.ts";
+import { PATHS } from "../../src/work/tasks/format/steps/step-format.ts";
 import { addClient } from "../jobs/program.ts";
 import { setUp } from "./fixture.ts";
 import { onWrite, puts } from "./store-faults.ts";

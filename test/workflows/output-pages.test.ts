@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { OperationContext } from "../../src/client/context/operation-context.ts";
-import { CHUNK_BYTES } from "../../src/client/work/storage/chunks.ts";
-import { ArchiveReader } from "../../src/client/work/tasks/store/steps/archive-reader.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
+import { CHUNK_BYTES } from "../../src/work/storage/chunks.ts";
+import { ArchiveReader } from "../../src/work/tasks/store/steps/archive-reader.ts";
 import { setUp } from "./fixture.ts";
 
 const VALUES = Array.from({ length: 30 }, (_, n) => `${n} é`.padEnd(n % 10 < 8 ? 10 : 200_000));

@@ -1,12 +1,12 @@
 /** What a postponement does to a task, whatever its cause. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changedPath } from "../../src/client/work/tasks/format/errors.ts";
-import { StepRunner } from "../../src/client/work/tasks/run/steps/step-runner.ts";
-import { attemptOf } from "../../src/client/work/tasks/worker/attempt/handler-context.ts";
 import { NonRetryableError, snooze } from "../../src/core.ts";
 import { encrypted } from "../../src/encryption/index.ts";
 import { createMonitor } from "../../src/monitoring/index.ts";
+import { changedPath } from "../../src/work/tasks/format/errors.ts";
+import { StepRunner } from "../../src/work/tasks/run/steps/step-runner.ts";
+import { attemptOf } from "../../src/work/tasks/worker/attempt/handler-context.ts";
 import { addClient } from "../jobs/program.ts";
 import { never, setUpHandler } from "./handler-fixture.ts";
 

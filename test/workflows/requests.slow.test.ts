@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
-import { NonRetryableError } from "../../src/client/work/handlers/non-retryable.ts";
+import { NonRetryableError } from "../../src/work/handlers/non-retryable.ts";
 import { addClient } from "../jobs/program.ts";
 import { setUpHandler } from "./handler-fixture.ts";
 

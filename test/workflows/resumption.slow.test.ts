@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { putOp } from "../../src/client/kv/requests.ts";
-import { SharedLimit } from "../../src/client/work/handlers/shared-limit.ts";
 import { encrypted } from "../../src/encryption/index.ts";
+import { SharedLimit } from "../../src/work/handlers/shared-limit.ts";
 import { waitingWorkflow } from "./resumption-fixture.ts";
 import { killAtWrite, onWrite, setFull } from "./store-faults.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { DEFAULT_LIMITS, limitRunCache } from "../../src/client/work/tasks/worker/shared/run-cache.ts";
+import { DEFAULT_LIMITS, limitRunCache } from "../../src/work/tasks/worker/shared/run-cache.ts";
 
 export function cachingFleet(handler, { options = {}, limits = {}, steps = 32 } = {}) {
   const world = new MemoryWorld();

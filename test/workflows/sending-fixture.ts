@@ -2,8 +2,8 @@
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { OperationContext } from "../../src/client/context/operation-context.ts";
-import { transactWith } from "../../src/client/transactions/store/staged-writes.ts";
-import { TransactionMessage } from "../../src/client/work/tasks/sending-tasks.ts";
+import { transactWith } from "../../src/transactions/store/staged-writes.ts";
+import { TransactionMessage } from "../../src/work/tasks/sending-tasks.ts";
 
 export const MINUTE = 60_000;
 

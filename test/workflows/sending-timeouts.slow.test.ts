@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
-import { NonRetryableError } from "../../src/client/work/handlers/non-retryable.ts";
-import { MAX_MAILBOX_BYTES } from "../../src/client/work/tasks/format/steps/step-format.ts";
+import { NonRetryableError } from "../../src/work/handlers/non-retryable.ts";
+import { MAX_MAILBOX_BYTES } from "../../src/work/tasks/format/steps/step-format.ts";
 import { MINUTE, setUp, warningsIn } from "./sending-fixture.ts";
 
 const HOUR = 60 * MINUTE;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import type { RunningTask } from "../../src/client/work/tasks/run/workflow-context.ts";
+import type { RunningTask } from "../../src/work/tasks/run/workflow-context.ts";
 import { addClient } from "../jobs/program.ts";
 
 const never = () => new Promise<never>(() => undefined);

@@ -1,4 +1,4 @@
-import type * as Postgres from "../../../src/client/backends/postgres/index.ts";
+import type * as Postgres from "../../../src/backends/postgres/index.ts";
 import type * as Main from "../../../src/index.ts";
 import type * as Replicas from "../../../src/replica/index.ts";
 import type { Job, Settings, Site } from "./job.ts";

@@ -1,6 +1,7 @@
 /** What a failed task accepts, and what its removal would skip. */
-import type { Repair, Repairable } from "../../../src/client/work/operations.ts";
+
 import type { TaskState } from "../../../src/index.ts";
+import type { Repair, Repairable } from "../../../src/work/operations.ts";
 
 type Task = Repairable & { readonly state: TaskState };
 

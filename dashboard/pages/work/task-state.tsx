@@ -1,9 +1,9 @@
 /** How task states are shown, and the actions that each state allows. */
 
 import type { ReactNode } from "react";
-import type { Repairable } from "../../../src/client/work/operations.ts";
 import type { ShownTask } from "../../../src/dashboard/routes/as-shown.ts";
 import type { TaskHolder, TaskStage, TaskState, TaskWait } from "../../../src/index.ts";
+import type { Repairable } from "../../../src/work/operations.ts";
 import { Action, Badge, href, post, Time, type Tone } from "../../components/index.ts";
 import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";

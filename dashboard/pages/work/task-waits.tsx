@@ -1,8 +1,8 @@
 /** Describes what a suspended task waits for. */
 
 import type { ReactNode } from "react";
-import type { StepAttempts } from "../../../src/client/work/operations.ts";
 import type { TaskReference, TaskWait } from "../../../src/index.ts";
+import type { StepAttempts } from "../../../src/work/operations.ts";
 import { href, Time } from "../../components/index.ts";
 
 const NOUNS: Record<TaskWait["kind"], string> = {

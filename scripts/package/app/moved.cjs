@@ -8,7 +8,7 @@ async function main() {
   const { directory } =
     process.argv[2] === "esm"
       ? await import("quorate/files")
-      : require("./node_modules/quorate/dist/cjs/client/backends/files");
+      : require("./node_modules/quorate/dist/cjs/backends/files");
   const url = process.env.CLIENT_URL;
   const embedded = await quorate.start({ dataDir: "data", listenClientUrls: [url] });
   renameSync("node_modules", "previous");

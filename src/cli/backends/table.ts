@@ -50,7 +50,7 @@ export const BACKENDS: Readonly<
     rejects: {},
     passwordAlone: true,
     async connect(url, { user, ...options }) {
-      const { connect } = await import("../../client/backends/redis/index.ts");
+      const { connect } = await import("../../backends/redis/index.ts");
       return await connect(url, {
         ...options,
         ...(user && { password: user.password }),
@@ -64,7 +64,7 @@ export const BACKENDS: Readonly<
     features: ["lock", "readWriteLock", "election", "semaphore", "counter"],
     rejects: {},
     async connect(url, { user, ...options }) {
-      const { connect } = await import("../../client/backends/zookeeper/index.ts");
+      const { connect } = await import("../../backends/zookeeper/index.ts");
       return await connect(url, { ...options, ...(user && { username: user.name, password: user.password }) });
     },
   },
@@ -75,7 +75,7 @@ export const BACKENDS: Readonly<
     rejects: { user: "pass the ACL token in QUORATE_PASSWORD or --password" },
     passwordAlone: true,
     async connect(url, { user, ...options }) {
-      const { connect } = await import("../../client/backends/consul/index.ts");
+      const { connect } = await import("../../backends/consul/index.ts");
       return await connect(url, { ...options, ...(user && { token: user.password }) });
     },
   },
@@ -85,7 +85,7 @@ export const BACKENDS: Readonly<
     features: ["lock", "election"],
     rejects: { tls: USE_KUBECONFIG, user: USE_KUBECONFIG, password: USE_KUBECONFIG },
     async connect(url, options) {
-      const { connect } = await import("../../client/backends/kubernetes/index.ts");
+      const { connect } = await import("../../backends/kubernetes/index.ts");
       return await connect(url, options);
     },
   },
@@ -95,7 +95,7 @@ export const BACKENDS: Readonly<
     features: ["queue"],
     rejects: {},
     async connect(url, { user, ...options }) {
-      const { connect } = await import("../../client/backends/rabbitmq/index.ts");
+      const { connect } = await import("../../backends/rabbitmq/index.ts");
       return await connect(url, { ...options, ...(user && { username: user.name, password: user.password }) });
     },
   },

@@ -1,6 +1,6 @@
 /**
  * Sets the transaction coordinator's ID and slots aside in a restore, so that the restored store gets its own ID
- * (`client/transactions/coordinator/restored-log.ts`). A move does not use this: its source is sealed, and no decision is lost.
+ * (`transactions/coordinator/restored-log.ts`). A move does not use this: its source is sealed, and no decision is lost.
  */
 
 import { isCoordinatorId, REALM_KEY, RESTORED, restoredKeyOf } from "../../shared/wire/coordinator-keys.ts";

@@ -3,8 +3,8 @@
  * two in one transaction if they had the same revision, and otherwise in different ones.
  */
 
-import { debouncedRecordOf } from "../../client/work/backup.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
+import { debouncedRecordOf } from "../../work/backup.ts";
 import { modRevisionOf, type SavedKey } from "./format.ts";
 
 export class DebounceMarkers {

@@ -6,15 +6,15 @@
 import { hasCode } from "../../client/context/operation-context.ts";
 import { isPerWriter } from "../../client/coordination/counter-layout.ts";
 import { parseServiceKey } from "../../client/discovery/registry/keys.ts";
+import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
 import {
   BRANCHES,
   type BranchRecord,
   type BufferedWrite,
   decodeBranch,
   encodeBranch,
-} from "../../client/transactions/store/layout.ts";
-import { countsAttempts } from "../../client/work/backup.ts";
-import type { ByteString, LeaseId } from "../../shared/wire/kv.ts";
+} from "../../transactions/store/layout.ts";
+import { countsAttempts } from "../../work/backup.ts";
 import type { SavedKey } from "./format.ts";
 
 /**

@@ -3,8 +3,8 @@
  * transaction for each revision, so older tasks are written in the order of their IDs.
  */
 
-import { finishedListOf } from "../../client/work/backup.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
+import { finishedListOf } from "../../work/backup.ts";
 import { modRevisionOf, type SavedKey } from "./format.ts";
 
 const MAX_LIST_KEYS = 1_000;

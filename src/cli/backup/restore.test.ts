@@ -3,9 +3,9 @@ import { test } from "node:test";
 import { Quorate } from "../../client/api/quorate.ts";
 import { MemoryWorld } from "../../client/connection/testing/memory-world.ts";
 import { Kv } from "../../client/kv/kv.ts";
-import type { TransactionName } from "../../client/transactions/participant.ts";
-import { branchKey, encodeBranch } from "../../client/transactions/store/layout.ts";
-import { StoreParticipant } from "../../client/transactions/store/store-participant.ts";
+import type { TransactionName } from "../../transactions/participant.ts";
+import { branchKey, encodeBranch } from "../../transactions/store/layout.ts";
+import { StoreParticipant } from "../../transactions/store/store-participant.ts";
 import type { SavedKey } from "./format.ts";
 import { restore } from "./restore.ts";
 

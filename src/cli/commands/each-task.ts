@@ -2,8 +2,8 @@
 
 import type { Command } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { inWordingOf } from "../../client/work/display.ts";
 import type { TaskHandle, TaskType } from "../../core.ts";
+import { inWordingOf } from "../../work/display.ts";
 import type { LibraryContext } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";

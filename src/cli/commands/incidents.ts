@@ -1,11 +1,11 @@
 /** Implements `quorate incidents`, which prints the incidents of the dashboard's overview. */
 
 import type { Command } from "commander";
-import type { Remark } from "../../client/work/operations.ts";
 import { sampleChecks } from "../../dashboard/checks/sample.ts";
 import type { Check } from "../../dashboard/routes/attention.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import type { Remark } from "../../work/operations.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { callError, ExitCode, ExitWith } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";

@@ -1,7 +1,7 @@
 /** Refuses to pause or limit a task type or queue whose name is probably misspelled, because the change would create it. */
 
 import type { Command } from "commander";
-import { isKnownName } from "../../client/work/operations.ts";
+import { isKnownName } from "../../work/operations.ts";
 import type { LibraryContext } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import { jsonText } from "./work-arguments.ts";

@@ -36,16 +36,14 @@ export function addMigrate(program: Command, terminal: Terminal): void {
     const endpoints = valueOf(command, terminal, "endpoints");
     const target = postgresOf(command, terminal);
     const { chosenSchema, connectAdmin, prepareSchema } = await import("../postgres/connect.ts");
-    const { grantScript, migrationScript, SCHEMA_VERSION } = await import(
-      "../../client/backends/postgres/sql/script.ts"
-    );
+    const { grantScript, migrationScript, SCHEMA_VERSION } = await import("../../backends/postgres/sql/script.ts");
     if (target === null && (!onlyPrint || endpoints.source.startsWith("--")))
       throw usageError("migrate needs PostgreSQL: set --endpoints to a postgres:// URL, or use --print without it");
     const flag = target === null ? givenValue(command, terminal, "schema")?.text : target.options.schema;
     const schema = chosenSchema(target?.url ?? "", flag);
     const grants = roles.map((role) => grantScript(schema, role)).join("");
     if (onlyPrint || target === null) {
-      const { isPublicByUrl, publicSchemaRefused } = await import("../../client/backends/postgres/schema-option.ts");
+      const { isPublicByUrl, publicSchemaRefused } = await import("../../backends/postgres/schema-option.ts");
       // Without a connection, nothing says whether the script will create the store.
       if (isPublicByUrl(schema, flag)) throw usageError(publicSchemaRefused().message);
       return terminal.out(migrationScript(schema) + grants);

@@ -1,9 +1,9 @@
 /** Implements the `quorate saga` subcommands: `list`, `show`, `cancel`, `retry` and `skip`. */
 import { type Command, Option } from "commander";
 import type { Quorate } from "../../client/api/quorate.ts";
-import type { SagaStatus } from "../../client/transactions/saga/handle.ts";
-import type { SagaState } from "../../client/transactions/saga/record.ts";
-import type { SagaType } from "../../client/transactions/saga/sagas.ts";
+import type { SagaStatus } from "../../transactions/saga/handle.ts";
+import type { SagaState } from "../../transactions/saga/record.ts";
+import type { SagaType } from "../../transactions/saga/sagas.ts";
 import { addClientOptions, type Output, withQuorate } from "../client-options.ts";
 import { callError } from "../failure.ts";
 import type { Json } from "../format/json.ts";

@@ -2,11 +2,11 @@
 
 import { type Command, InvalidArgumentError, Option } from "commander";
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
-import { DEFAULT_PRIORITY, describeSchedule, readable } from "../../client/work/display.ts";
-import { isTaskKey } from "../../client/work/inputs.ts";
 import type { Missed, Overlap, Schedule, ScheduleOptions } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { DEFAULT_PRIORITY, describeSchedule, readable } from "../../work/display.ts";
+import { isTaskKey } from "../../work/inputs.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { callError, usageError } from "../failure.ts";
 import type { Json } from "../format/json.ts";

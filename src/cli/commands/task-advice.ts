@@ -3,9 +3,9 @@
 import { randomUUID } from "node:crypto";
 import type { Command } from "commander";
 import { redactUrl } from "../../client/connection/redact-url.ts";
-import { type Remedy, type Wording, withWording } from "../../client/work/display.ts";
 import type { TaskGroupStatus } from "../../core.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
+import { type Remedy, type Wording, withWording } from "../../work/display.ts";
 import { type LibraryContext, withQuorate } from "../client-options.ts";
 import { givenClientFlags } from "../client-settings.ts";
 import type { Terminal } from "../terminal.ts";

@@ -1,8 +1,8 @@
 /** Implements the `quorate task` subcommands that change existing tasks. A change of many tasks needs `--all`. */
 import { type Command } from "commander";
-import type { CancelAllOptions, TaskPurgeOptions, TaskRetryOptions } from "../../client/work/operations.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import type { CancelAllOptions, TaskPurgeOptions, TaskRetryOptions } from "../../work/operations.ts";
 import { addClientOptions, type Output } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import { table } from "../format/table.ts";

@@ -1,10 +1,10 @@
 /** The flags that select tasks. Listing, counting and every bulk command share them. */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import type { TaskFilter } from "../../client/work/inputs.ts";
-import { stagesOf } from "../../client/work/inputs.ts";
 import type { TaskState } from "../../core.ts";
 import { parseDuration } from "../../shared/arguments/duration.ts";
+import type { TaskFilter } from "../../work/inputs.ts";
+import { stagesOf } from "../../work/inputs.ts";
 import { usageError } from "../failure.ts";
 import { parseZonedTime, wholeNumber } from "../parse-arguments.ts";
 import { labelOption } from "./task-labels.ts";

@@ -1,8 +1,8 @@
 /** The flag `--label`, and the text that shows a task's labels. */
 
 import { InvalidArgumentError, Option } from "commander";
-import { taskLabels } from "../../client/work/inputs.ts";
 import type { TaskLabels } from "../../core.ts";
+import { taskLabels } from "../../work/inputs.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
 
 export function labelOption(description: string): Option {

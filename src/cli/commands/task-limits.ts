@@ -1,9 +1,9 @@
 /** Implements `quorate task limits`, which shows and changes the limits of one key. */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { lastsUntilResumed } from "../../client/work/display.ts";
 import type { KeyOverride } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
+import { lastsUntilResumed } from "../../work/display.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { table } from "../format/table.ts";
 import { parseZonedTime, wholeNumber } from "../parse-arguments.ts";

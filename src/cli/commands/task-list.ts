@@ -1,9 +1,9 @@
 /** Implements `quorate task list` and `quorate task count`. */
 
 import { type Command, Option } from "commander";
-import { readable } from "../../client/work/display.ts";
 import type { TaskStages, TaskSummary } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
+import { readable } from "../../work/display.ts";
 import { addClientOptions, type LibraryContext, type Output, withQuorate } from "../client-options.ts";
 import type { Json } from "../format/json.ts";
 import { table } from "../format/table.ts";

@@ -1,9 +1,9 @@
 /** Implements `quorate task rewind` and `quorate task wake`, which make unfinished workflows run the deployed code. */
 
 import { type Command, Option } from "commander";
-import { readable } from "../../client/work/display.ts";
 import type { TaskHandle, TaskRewindOptions, TaskType } from "../../core.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
+import { readable } from "../../work/display.ts";
 import { addClientOptions } from "../client-options.ts";
 import { usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";

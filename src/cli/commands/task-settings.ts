@@ -1,8 +1,8 @@
 /** Implements `quorate task settings`, which shows the settings that a type's workers have stored. */
 
 import type { Command } from "commander";
-import { type Settings, settingText } from "../../client/work/display.ts";
-import { readTypeSettings } from "../../client/work/operations.ts";
+import { type Settings, settingText } from "../../work/display.ts";
+import { readTypeSettings } from "../../work/operations.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { callError } from "../failure.ts";
 import { table } from "../format/table.ts";

@@ -2,9 +2,9 @@
 
 import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { readable } from "../../client/work/display.ts";
 import type { StepKind, TaskHandle } from "../../core.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
+import { readable } from "../../work/display.ts";
 import { addClientOptions } from "../client-options.ts";
 import { callError, oneLine, usageError } from "../failure.ts";
 import type { JsonObject } from "../format/json.ts";

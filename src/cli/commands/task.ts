@@ -1,11 +1,11 @@
 /** Implements the `quorate task` subcommands, which submit, inspect and manage background tasks. */
 
 import { type Command, Option } from "commander";
-import { readable, withoutUnreadable } from "../../client/work/display.ts";
-import { readGroupStatuses } from "../../client/work/operations.ts";
 import type { SubmitOptions, TaskDetails, TaskHandle, TaskHolder, TaskStatus, TaskTimeline } from "../../core.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { readable, withoutUnreadable } from "../../work/display.ts";
+import { readGroupStatuses } from "../../work/operations.ts";
 import { warnIgnored } from "../argument-checks.ts";
 import { addClientOptions, type LibraryContext, type Output } from "../client-options.ts";
 import { usageError } from "../failure.ts";

@@ -4,10 +4,10 @@
  */
 
 import type { Command } from "commander";
-import type { TransactionView } from "../../client/transactions/coordinator/operations.ts";
-import type { ThreePhaseOperations } from "../../client/transactions/three-phase/operations.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import type { TransactionView } from "../../transactions/coordinator/operations.ts";
+import type { ThreePhaseOperations } from "../../transactions/three-phase/operations.ts";
 import { addClientOptions, asUsageError, createCommandContext, type Output, withQuorate } from "../client-options.ts";
 import { connectionOf } from "../client-settings.ts";
 import { usageError } from "../failure.ts";

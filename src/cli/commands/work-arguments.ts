@@ -1,11 +1,11 @@
 /** Argument parsers and output helpers shared by the `queue`, `task` and `schedule` subcommands. */
 
 import { type Command, InvalidArgumentError, Option } from "commander";
-import { readable } from "../../client/work/display.ts";
-import { debounceOptions, uniqueOptions } from "../../client/work/inputs.ts";
 import type { TaskDebounceOptions, UniqueOptions } from "../../core.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { readable } from "../../work/display.ts";
+import { debounceOptions, uniqueOptions } from "../../work/inputs.ts";
 import { usageError } from "../failure.ts";
 import { plainRows, printable } from "../format/table.ts";
 import { duration, wholeNumber } from "../parse-arguments.ts";

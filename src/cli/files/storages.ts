@@ -1,5 +1,5 @@
 /** Converts `--storage` values to file storages. */
-import { directory, type FileStorage, hdfs, s3 } from "../../client/backends/files/index.ts";
+import { directory, type FileStorage, hdfs, s3 } from "../../backends/files/index.ts";
 import { usageError } from "../failure.ts";
 
 const S3_PARAMETERS = ["endpoint", "region"];

@@ -1,8 +1,8 @@
 /** Moves a store into a PostgreSQL schema. */
-import type { AdminConnection } from "../../client/backends/postgres/admin/admin-connection.ts";
-import type { Loader } from "../../client/backends/postgres/admin/loader.ts";
-import { isPublicByUrl, publicSchemaRefused } from "../../client/backends/postgres/schema-option.ts";
-import { bytesOf } from "../../client/backends/postgres/store/wire.ts";
+import type { AdminConnection } from "../../backends/postgres/admin/admin-connection.ts";
+import type { Loader } from "../../backends/postgres/admin/loader.ts";
+import { isPublicByUrl, publicSchemaRefused } from "../../backends/postgres/schema-option.ts";
+import { bytesOf } from "../../backends/postgres/store/wire.ts";
 import { formatCount, type SavedKey } from "../backup/format.ts";
 import { usageError } from "../failure.ts";
 import { connectAdmin, connectPostgres } from "../postgres/connect.ts";

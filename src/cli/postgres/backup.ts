@@ -1,7 +1,7 @@
 /** `quorate backup` from PostgreSQL. */
-import { INVALID_ROWS, InboxKeys } from "../../client/backends/postgres/admin/inbox-keys.ts";
-import { Snapshot } from "../../client/backends/postgres/admin/snapshot.ts";
-import type { PostgresQuorate } from "../../client/backends/postgres/index.ts";
+import { INVALID_ROWS, InboxKeys } from "../../backends/postgres/admin/inbox-keys.ts";
+import { Snapshot } from "../../backends/postgres/admin/snapshot.ts";
+import type { PostgresQuorate } from "../../backends/postgres/index.ts";
 import { formatCount } from "../backup/format.ts";
 import type { Source } from "../backup/save.ts";
 import { usageError } from "../failure.ts";

@@ -1,7 +1,7 @@
 /** Serves the etcd requests of the key, lease and endpoint subcommands from a store on PostgreSQL. */
-import type { PostgresQuorate } from "../../client/backends/postgres/index.ts";
-import type { PostgresStore } from "../../client/backends/postgres/store/postgres-store.ts";
-import { listLeases } from "../../client/backends/postgres/store/status.ts";
+import type { PostgresQuorate } from "../../backends/postgres/index.ts";
+import type { PostgresStore } from "../../backends/postgres/store/postgres-store.ts";
+import { listLeases } from "../../backends/postgres/store/status.ts";
 import { bytesOf } from "../../shared/wire/byte-string.ts";
 import type { ResponseHeader } from "../../shared/wire/kv.ts";
 import * as methods from "../../shared/wire/methods.ts";

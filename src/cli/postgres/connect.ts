@@ -1,9 +1,9 @@
 /** Connects to PostgreSQL, with errors that name the CLI's flags. */
-import { AdminConnection } from "../../client/backends/postgres/admin/admin-connection.ts";
-import { connect, type PostgresOptions, type PostgresQuorate } from "../../client/backends/postgres/index.ts";
-import { openStore } from "../../client/backends/postgres/open-store.ts";
-import { schemaOf } from "../../client/backends/postgres/schema-option.ts";
-import { DEFAULT_SCHEMA, type Schema, schemaName } from "../../client/backends/postgres/sql/schema.ts";
+import { AdminConnection } from "../../backends/postgres/admin/admin-connection.ts";
+import { connect, type PostgresOptions, type PostgresQuorate } from "../../backends/postgres/index.ts";
+import { openStore } from "../../backends/postgres/open-store.ts";
+import { schemaOf } from "../../backends/postgres/schema-option.ts";
+import { DEFAULT_SCHEMA, type Schema, schemaName } from "../../backends/postgres/sql/schema.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { searchPeersIn } from "../../shared/node/peer-dependency.ts";
 import { rethrowWithFlags } from "../backends/settings.ts";

@@ -1,5 +1,5 @@
 /** `quorate restore` into PostgreSQL, in one SQL transaction. See docs/internals/backup.md. */
-import { Loader } from "../../client/backends/postgres/admin/loader.ts";
+import { Loader } from "../../backends/postgres/admin/loader.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import type { KeyValue, LeaseId } from "../../shared/wire/kv.ts";

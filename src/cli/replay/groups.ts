@@ -1,8 +1,8 @@
 /** Groups replays by their first difference, and formats the groups. */
 
-import type { ReplayedStep, ReplayReport } from "../../client/work/hosting.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import type { ReplayedStep, ReplayReport } from "../../work/hosting.ts";
 import type { Output } from "../client-options.ts";
 import { table } from "../format/table.ts";
 

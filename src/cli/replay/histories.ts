@@ -1,7 +1,7 @@
 /** Reads histories from the cluster and from files. */
 import type { Quorate } from "../../client/api/quorate.ts";
-import { checkHistory, exportHistory, type TaskHistory } from "../../client/work/hosting.ts";
 import { readTextFile } from "../../shared/node/text-reader.ts";
+import { checkHistory, exportHistory, type TaskHistory } from "../../work/hosting.ts";
 import { oneLine, usageError } from "../failure.ts";
 
 /** Below the longest string of V8, and above the limits of a task. */

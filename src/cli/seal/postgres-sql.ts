@@ -1,5 +1,5 @@
 /** The SQL of a seal: one function that holds the record and raises the error, and its triggers. */
-import { type Schema, SEALED } from "../../client/backends/postgres/sql/schema.ts";
+import { type Schema, SEALED } from "../../backends/postgres/sql/schema.ts";
 import { type Seal, sealedMessage } from "../../shared/wire/seal.ts";
 
 const hex = (text: string): string => Buffer.from(text).toString("hex");

@@ -1,7 +1,7 @@
 /** Seals and unseals a schema, each in one SQL transaction. */
 import { setTimeout } from "node:timers/promises";
-import type { AdminConnection } from "../../client/backends/postgres/admin/admin-connection.ts";
-import { sqlStateOf } from "../../client/backends/postgres/connection/errors.ts";
+import type { AdminConnection } from "../../backends/postgres/admin/admin-connection.ts";
+import { sqlStateOf } from "../../backends/postgres/connection/errors.ts";
 import { isSeal, type Seal } from "../../shared/wire/seal.ts";
 import { callError, usageError } from "../failure.ts";
 import { connectAdmin } from "../postgres/connect.ts";

@@ -1,10 +1,10 @@
 /** The messages of `quorate worker`: plain text, JSON lines, or entries for the module's logger. */
 
-import { toTaskError } from "../../client/work/display.ts";
 import type { TaskFailed } from "../../core.ts";
 import type { Logger } from "../../environment.ts";
 import { asOneObject, type Fields, type Level, loggerOf } from "../../shared/arguments/log-entry.ts";
 import { logSafely } from "../../shared/arguments/warning.ts";
+import { toTaskError } from "../../work/display.ts";
 import { errorLines } from "../commands/task-details.ts";
 import { escapeText } from "../commands/work-arguments.ts";
 import { oneLine } from "../failure.ts";

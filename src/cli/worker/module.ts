@@ -2,11 +2,11 @@
 
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { TaskModule, TaskModuleHandlers, TaskWork, WorkerProcessOptions } from "../../client/api/worker-module.ts";
-import { type DefinedType, defineType, type SharedLimit } from "../../client/work/hosting.ts";
 import type { TaskWorker } from "../../core.ts";
 import { checkOptions, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import { classesOption } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { type DefinedType, defineType, type SharedLimit } from "../../work/hosting.ts";
 import { jsonText } from "../commands/work-arguments.ts";
 import { usageError } from "../failure.ts";
 import { exportsOf } from "../user-module.ts";

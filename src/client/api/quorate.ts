@@ -24,6 +24,21 @@ import { checkOptions, ignoringFalsy, nested, type Rule, rule, type Spec } from 
 import { type Classes, classesOption, registryOf } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
+import type { GlobalTransaction } from "../../transactions/global-transaction.ts";
+import { type GlobalTransactionOptions, TRANSACTIONS, type TransactionsOptions } from "../../transactions/options.ts";
+import { Sagas } from "../../transactions/saga/sagas.ts";
+import { shutDownSagas } from "../../transactions/saga/shutdown.ts";
+import { Tcc } from "../../transactions/tcc/tcc.ts";
+import { Transactions } from "../../transactions/transactions.ts";
+import { shutDownConsumers } from "../../work/handlers/shutdown.ts";
+import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../../work/handlers/worker-registry.ts";
+import { QUEUE, Queue, type QueueOptions } from "../../work/queue/queue.ts";
+import { type QueueServices, queueServices } from "../../work/queue/queue-state.ts";
+import { Schedules } from "../../work/schedules/schedules.ts";
+import { warnBeforeQuota } from "../../work/storage/quota-check.ts";
+import { Tasks } from "../../work/tasks/tasks.ts";
+import { TOPIC, Topic, type TopicOptions } from "../../work/topics/topic.ts";
+import { type TopicServices, topicServices } from "../../work/topics/topic-state.ts";
 import type { CallOptions, Store, StoreState } from "../connection/store.ts";
 import { AtomicValue } from "../coordination/atomic-value.ts";
 import { Barrier } from "../coordination/barrier.ts";
@@ -59,21 +74,6 @@ import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../session/session
 import { SharedSession } from "../session/shared-session.ts";
 import { observePartitions } from "../telemetry/meter.ts";
 import { rememberPartitions } from "../telemetry/partition-metrics.ts";
-import type { GlobalTransaction } from "../transactions/global-transaction.ts";
-import { type GlobalTransactionOptions, TRANSACTIONS, type TransactionsOptions } from "../transactions/options.ts";
-import { Sagas } from "../transactions/saga/sagas.ts";
-import { shutDownSagas } from "../transactions/saga/shutdown.ts";
-import { Tcc } from "../transactions/tcc/tcc.ts";
-import { Transactions } from "../transactions/transactions.ts";
-import { shutDownConsumers } from "../work/handlers/shutdown.ts";
-import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../work/handlers/worker-registry.ts";
-import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
-import { type QueueServices, queueServices } from "../work/queue/queue-state.ts";
-import { Schedules } from "../work/schedules/schedules.ts";
-import { warnBeforeQuota } from "../work/storage/quota-check.ts";
-import { Tasks } from "../work/tasks/tasks.ts";
-import { TOPIC, Topic, type TopicOptions } from "../work/topics/topic.ts";
-import { type TopicServices, topicServices } from "../work/topics/topic-state.ts";
 
 /** Options shared by all features of a `Quorate` client. */
 export interface QuorateOptions {

@@ -14,13 +14,13 @@
 
 import type { Logger } from "../../environment.ts";
 import type { Classes } from "../../shared/arguments/classes.ts";
+import type { BatchOptions } from "../../work/handlers/batches/options.ts";
+import type { RunningTask } from "../../work/tasks/run/workflow-context.ts";
+import type { ListedErrors } from "../../work/tasks/store/options/error-catalog.ts";
+import type { TaskOptions } from "../../work/tasks/tasks.ts";
+import type { BatchContext } from "../../work/tasks/worker/batch-task.ts";
+import type { TaskWorkerOptions } from "../../work/tasks/worker/task-worker.ts";
 import type { StandardSchema } from "../kv/standard-schema.ts";
-import type { BatchOptions } from "../work/handlers/batches/options.ts";
-import type { RunningTask } from "../work/tasks/run/workflow-context.ts";
-import type { ListedErrors } from "../work/tasks/store/options/error-catalog.ts";
-import type { TaskOptions } from "../work/tasks/tasks.ts";
-import type { BatchContext } from "../work/tasks/worker/batch-task.ts";
-import type { TaskWorkerOptions } from "../work/tasks/worker/task-worker.ts";
 import type { Quorate } from "./quorate.ts";
 
 /** A task handler together with the task and worker options for its task type. */

@@ -1,4 +1,4 @@
-/** Lets a handler say that something it needs is down. `../work/handlers/outages/outage.ts` decides what follows. */
+/** Lets a handler say that something it needs is down. `../../work/handlers/outages/outage.ts` decides what follows. */
 import { matchAcrossCopies } from "../../errors.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -2,8 +2,8 @@
 
 import { setMaxListeners } from "node:events";
 import { OperationContext } from "../../client/context/operation-context.ts";
-import { GRACE_MS } from "../../client/work/operations.ts";
 import type { Quorate } from "../../index.ts";
+import { GRACE_MS } from "../../work/operations.ts";
 import { type Check, runChecks } from "../routes/attention.ts";
 import { MIN_SIGHTINGS } from "./sightings.ts";
 

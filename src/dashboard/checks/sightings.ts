@@ -2,8 +2,9 @@
  * Tells an incident from a state that passes by itself, such as an election or a handover. The server remembers what it
  * has seen, so a reload of the page loses nothing.
  */
-import type { Finding } from "../../client/work/operations.ts";
+
 import type { Quorate } from "../../index.ts";
+import type { Finding } from "../../work/operations.ts";
 
 export interface Sighted extends Finding {
   /** When this client first saw it, in Unix milliseconds. */

@@ -1,12 +1,8 @@
 /** Defines the route of the throughput charts and the failing steps. */
-import {
-  type ActivityFilter,
-  type ActivityView,
-  type FailingStepRow,
-  readActivity,
-} from "../../client/work/operations.ts";
+
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { type ActivityFilter, type ActivityView, type FailingStepRow, readActivity } from "../../work/operations.ts";
 import { type Query, query } from "../route.ts";
 
 export type { ActivityView, FailingStepRow };

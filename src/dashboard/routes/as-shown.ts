@@ -1,8 +1,9 @@
 /** The guards that limit an action on one task to what the page has shown. */
-import { isAsShown, readVersion } from "../../client/work/operations.ts";
+
 import type { TaskReference, TaskState } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { isAsShown, readVersion } from "../../work/operations.ts";
 import { changed, type Guard } from "../route.ts";
 
 export interface AsOf {

@@ -3,18 +3,11 @@
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { surveyOwnership } from "../../client/coordination/partitions/ownership.ts";
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
-import { OWNERS, SLOTS } from "../../client/transactions/coordinator/records.ts";
-import { BRANCHES } from "../../client/transactions/store/layout.ts";
-import {
-  causeOf,
-  type Finding,
-  GRACE_MS,
-  type Remark,
-  type Result,
-  WORK_CHECKS,
-} from "../../client/work/operations.ts";
 import { isError } from "../../errors.ts";
 import type { Quorate } from "../../index.ts";
+import { OWNERS, SLOTS } from "../../transactions/coordinator/records.ts";
+import { BRANCHES } from "../../transactions/store/layout.ts";
+import { causeOf, type Finding, GRACE_MS, type Remark, type Result, WORK_CHECKS } from "../../work/operations.ts";
 import { type Sighted, withSightings } from "../checks/sightings.ts";
 import { isUnauthenticated } from "../identity.ts";
 import type { Context } from "../route.ts";

@@ -4,9 +4,9 @@
  */
 import { readKeys, readNamed } from "../../client/kv/multi-read.ts";
 import { getOp, prefixEnd } from "../../client/kv/requests.ts";
-import { AUDIT, type AuditEntry, auditEntriesOf, auditKeyAt } from "../../client/transactions/coordinator/records.ts";
 import type { Quorate } from "../../index.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
+import { AUDIT, type AuditEntry, auditEntriesOf, auditKeyAt } from "../../transactions/coordinator/records.ts";
 import { withoutTimeoutAdvice } from "../advice.ts";
 import type { Context } from "../route.ts";
 

@@ -1,9 +1,9 @@
 /** Defines the routes that list, replay and delete the dead letters of a queue, or of a topic's consumer group. */
 
-import { deadLetterCount, isSameDeadLetter, revisionOfDeadLetters } from "../../client/work/operations.ts";
 import type { DeadLetter, DeadLetters, TopicDeadLetter, TopicDeadLetters } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { deadLetterCount, isSameDeadLetter, revisionOfDeadLetters } from "../../work/operations.ts";
 import { bytesToShow } from "../encryption.ts";
 import { type Action, action, type Context, changed, IN_THE_WRITE, type Query, query } from "../route.ts";
 import { AS_OF, type AsOf } from "./as-shown.ts";

@@ -1,8 +1,8 @@
 /** Defines the routes with which a form finds out whether a typed name may be a misspelling. */
 
-import * as operations from "../../client/work/operations.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import * as operations from "../../work/operations.ts";
 import { type Query, query } from "../route.ts";
 
 /** If the role may not read the name's keys, the form asks its question. */

@@ -1,7 +1,7 @@
 /** Defines the route of the home page: what needs attention, what the store is used for, totals, the largest backlogs and the latest failures. */
 
-import { readTotals, type Totals } from "../../client/work/operations.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { readTotals, type Totals } from "../../work/operations.ts";
 import { type Query, query } from "../route.ts";
 import { type Check, runChecks } from "./attention.ts";
 import { type TaskRow, taskRow } from "./tasks.ts";

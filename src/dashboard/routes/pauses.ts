@@ -1,8 +1,8 @@
 /** Tells the pause of a queue or task type from a later one, so that Resume does not end a pause that it has not shown. */
 
-import { pauseRevisionOf } from "../../client/work/operations.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { pauseRevisionOf } from "../../work/operations.ts";
 import type { Context } from "../route.ts";
 
 export interface ShownPause {

@@ -6,8 +6,8 @@ import { isUtf8 } from "node:buffer";
 import { StringDecoder } from "node:string_decoder";
 import { structured } from "../../client/codec/index.ts";
 import { STRUCTURED_PREFIX } from "../../client/kv/codec.ts";
-import { readable } from "../../client/work/display.ts";
-import { asEncrypted } from "../../client/work/operations.ts";
+import { readable } from "../../work/display.ts";
+import { asEncrypted } from "../../work/operations.ts";
 import { placeholder } from "../encryption.ts";
 
 const MAX_TEXT = 16_384;

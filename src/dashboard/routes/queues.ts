@@ -3,9 +3,9 @@
  * queue was created with.
  */
 
-import { type QueueRow, queueRow } from "../../client/work/operations.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { type QueueRow, queueRow } from "../../work/operations.ts";
 import { type Action, action, type Query, query } from "../route.ts";
 import { PAUSE_CHANGE, type PauseChange, pauseDifference } from "./pauses.ts";
 import { NAME_FILTER, type NameFilter, pageByName, type Rows } from "./work-lists.ts";

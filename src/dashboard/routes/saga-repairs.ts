@@ -1,10 +1,11 @@
 /** Decides what a page offers for a stuck saga, and defines the routes that retry and cancel one. */
-import { RunningDefinitions } from "../../client/transactions/saga/definitions.ts";
-import { SagaKeys } from "../../client/transactions/saga/record.ts";
-import { UnmatchedSagas } from "../../client/transactions/saga/unmatched.ts";
+
 import type { Quorate, SagaStatus, SagaType } from "../../index.ts";
 import { type Rule, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { RunningDefinitions } from "../../transactions/saga/definitions.ts";
+import { SagaKeys } from "../../transactions/saga/record.ts";
+import { UnmatchedSagas } from "../../transactions/saga/unmatched.ts";
 import { type Action, action, type Context, changed, type Guard } from "../route.ts";
 
 export interface SagaName {

@@ -2,11 +2,11 @@
 
 import { createHash } from "node:crypto";
 import { OrderedIds } from "../../client/kv/ordered-ids.ts";
-import { describeSchedule } from "../../client/work/display.ts";
-import { scheduleInput, schedulesToShow } from "../../client/work/operations.ts";
 import type { Missed, Overlap, Schedule, TaskReference, When } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { describeSchedule } from "../../work/display.ts";
+import { scheduleInput, schedulesToShow } from "../../work/operations.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Context, type Guard, type NoInput, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";

@@ -1,10 +1,10 @@
 /** Defines the routes that pause and resume task types, and submit or change tasks. */
 import { isDeepStrictEqual } from "node:util";
 import { parseInput } from "../../client/kv/standard-schema.ts";
-import { changeFailed, readVersion, revisionOfType } from "../../client/work/operations.ts";
 import type { TaskReference } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { changeFailed, readVersion, revisionOfType } from "../../work/operations.ts";
 import { AS_BUTTONS } from "../advice.ts";
 import { typeToWrite } from "../encryption.ts";
 import { HttpError } from "../http.ts";

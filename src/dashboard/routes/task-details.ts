@@ -1,7 +1,5 @@
 /** Defines the routes that show one task: its data, steps, failed attempts and dependency graph. */
 
-import { withoutUnreadable } from "../../client/work/display.ts";
-import { type Explanation, explainTask, tasksToShow } from "../../client/work/operations.ts";
 import {
   QuorateError,
   type TaskDetails,
@@ -10,6 +8,8 @@ import {
   type TaskState,
   type TaskWait,
 } from "../../index.ts";
+import { withoutUnreadable } from "../../work/display.ts";
+import { type Explanation, explainTask, tasksToShow } from "../../work/operations.ts";
 import { AS_BUTTONS } from "../advice.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";

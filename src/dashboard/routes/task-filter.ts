@@ -1,9 +1,9 @@
 /** The filter of the task list, its count and its bulk actions. It is flat, because the page keeps it in its URL. */
 
-import type { TaskFilter } from "../../client/work/inputs.ts";
 import type { TaskLabels, TaskStage, TaskState, TaskStepFilter } from "../../index.ts";
 import { invalidArgument, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import type { TaskFilter } from "../../work/inputs.ts";
 
 /** Times are Unix milliseconds. */
 export interface FilterFields {

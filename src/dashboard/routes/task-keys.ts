@@ -1,16 +1,11 @@
 /** Defines the routes that show a task type's backlogs by key, and change the limits of a key. */
 
 import { isDeepStrictEqual } from "node:util";
-import { LIMIT_CHANGES } from "../../client/work/inputs.ts";
-import {
-  readKeyBacklogs,
-  type TaskKeyFilter,
-  type TaskKeyRow,
-  type TaskKeyRows,
-} from "../../client/work/operations.ts";
 import type { KeyLimitChanges, KeyOverride } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { LIMIT_CHANGES } from "../../work/inputs.ts";
+import { readKeyBacklogs, type TaskKeyFilter, type TaskKeyRow, type TaskKeyRows } from "../../work/operations.ts";
 import { type Action, action, type Query, query } from "../route.ts";
 import { PAGE_SIZE } from "./work-lists.ts";
 

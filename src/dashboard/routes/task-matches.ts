@@ -3,6 +3,9 @@
  * batches, and sends those back. So it can show progress and stop, and an action reaches only tasks that are as they were counted.
  */
 
+import type { TaskStage } from "../../index.ts";
+import { nested, required, STRICT } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
 import {
   type BulkOperation,
   batchesFor,
@@ -10,10 +13,7 @@ import {
   revisionOfType,
   type ShownStage,
   type TaskBatch,
-} from "../../client/work/operations.ts";
-import type { TaskStage } from "../../index.ts";
-import { nested, required, STRICT } from "../../shared/arguments/check.ts";
-import * as is from "../../shared/arguments/rules.ts";
+} from "../../work/operations.ts";
 import { AS_BUTTONS } from "../advice.ts";
 import { type Action, action, IN_THE_WRITE, type Query, query } from "../route.ts";
 import { SHOWN, type Shown } from "./as-shown.ts";

@@ -1,10 +1,10 @@
 /** Defines the route that sends a message to a task. */
 
 import { hasCode } from "../../client/context/operation-context.ts";
-import { hasMessage, readStep, readVersion } from "../../client/work/operations.ts";
 import type { TaskReference } from "../../index.ts";
 import { nested, required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { hasMessage, readStep, readVersion } from "../../work/operations.ts";
 import { typeToWrite } from "../encryption.ts";
 import { type Action, action, type Guard } from "../route.ts";
 import { AS_OF, type AsOf, isSameTask } from "./as-shown.ts";

@@ -1,9 +1,9 @@
 /** Defines the routes that show what a task has published and streamed. */
 
-import { readOutputs, readStreamBackwards, type StreamEntry, type StreamRow } from "../../client/work/operations.ts";
 import type { TaskReference } from "../../index.ts";
 import { required } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { readOutputs, readStreamBackwards, type StreamEntry, type StreamRow } from "../../work/operations.ts";
 import { type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";
 import { TASK } from "./task-steps.ts";

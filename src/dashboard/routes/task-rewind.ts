@@ -1,10 +1,10 @@
 /** Defines the routes that rewind a task, preview that, and wake it. */
 
-import { dryRunResult } from "../../client/work/inputs.ts";
-import { revisionOfType, tasksToShow } from "../../client/work/operations.ts";
 import type { TaskRewindOptions, TaskRewindResult } from "../../index.ts";
 import { required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { dryRunResult } from "../../work/inputs.ts";
+import { revisionOfType, tasksToShow } from "../../work/operations.ts";
 import { type Action, action, type Context, type Guard, type Query, query } from "../route.ts";
 import { AS_OF, type AsOf, isSameTask, requireDone, type ShownTask, taskHasNotRun } from "./as-shown.ts";
 import { SHOWN_TASK, STEP, type StepReference } from "./task-steps.ts";

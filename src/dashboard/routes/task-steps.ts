@@ -1,10 +1,10 @@
 /** Pages the timeline of a task, and defines the routes that read a whole result or retry it from a step. */
 
-import { readStep } from "../../client/work/operations.ts";
 import type { PendingMessage, StepKind, TaskReference, TaskStep, TaskTimeline } from "../../index.ts";
 import { invalidArgument, required, type Spec } from "../../shared/arguments/check.ts";
 import { parseJsonExactly } from "../../shared/arguments/exact-json.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { readStep } from "../../work/operations.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Query, query } from "../route.ts";
 import { requireDone, SHOWN, type Shown, type ShownTask, taskIsAsShown } from "./as-shown.ts";

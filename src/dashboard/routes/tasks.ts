@@ -1,5 +1,8 @@
 /** Defines the routes that list task types and tasks. */
 
+import type { TaskPage, TaskPageEntry } from "../../index.ts";
+import { required } from "../../shared/arguments/check.ts";
+import * as is from "../../shared/arguments/rules.ts";
 import {
   type Explanation,
   explainTasks,
@@ -10,10 +13,7 @@ import {
   type TaskTypeRow,
   tasksToShow,
   typeRow,
-} from "../../client/work/operations.ts";
-import type { TaskPage, TaskPageEntry } from "../../index.ts";
-import { required } from "../../shared/arguments/check.ts";
-import * as is from "../../shared/arguments/rules.ts";
+} from "../../work/operations.ts";
 import { AS_BUTTONS } from "../advice.ts";
 import { HttpError } from "../http.ts";
 import { type Context, type Query, query } from "../route.ts";

@@ -3,12 +3,12 @@
 import { hasCode } from "../../client/context/operation-context.ts";
 import { listNames } from "../../client/kv/list-names.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
-import { decodeRecord, SagaKeys } from "../../client/transactions/saga/record.ts";
-import { PAGE_SIZE, readLiveSagas } from "../../client/transactions/saga/unfinished.ts";
 import type { CallOptions, Quorate, SagaStatus, TransactionView } from "../../index.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue } from "../../shared/wire/kv.ts";
+import { decodeRecord, SagaKeys } from "../../transactions/saga/record.ts";
+import { PAGE_SIZE, readLiveSagas } from "../../transactions/saga/unfinished.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { escapeBytes, unescapeBytes } from "./escaped-bytes.ts";
 import type { Paged } from "./key-tree.ts";

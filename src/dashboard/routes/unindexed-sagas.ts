@@ -5,10 +5,10 @@
 
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { listNames } from "../../client/kv/list-names.ts";
-import { SagaKeys } from "../../client/transactions/saga/record.ts";
-import { stuckRecordsAnd } from "../../client/transactions/saga/unfinished.ts";
 import type { CallOptions, Quorate } from "../../index.ts";
 import { inBackground } from "../../shared/arguments/background.ts";
+import { SagaKeys } from "../../transactions/saga/record.ts";
+import { stuckRecordsAnd } from "../../transactions/saga/unfinished.ts";
 
 type IdsByType = ReadonlyMap<string, readonly string[]>;
 

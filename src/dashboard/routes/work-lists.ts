@@ -30,4 +30,4 @@ export async function pageByName<Row>(
   return { rows, next: matches.length > PAGE_SIZE ? (page.at(-1) ?? null) : null };
 }
 
-export type { WorkerStatus } from "../../client/work/operations.ts";
+export type { WorkerStatus } from "../../work/operations.ts";

@@ -1,7 +1,7 @@
 /** Defines the route that lists worker processes. */
 
-import { readWorkers } from "../../client/work/operations.ts";
 import type { WorkerInfo } from "../../index.ts";
+import { readWorkers } from "../../work/operations.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { NAME_FILTER, type NameFilter, pageByName, type Rows } from "./work-lists.ts";
 

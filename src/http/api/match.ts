@@ -1,7 +1,7 @@
 /** Finds the route of a URL, and checks its parameters. */
 
-import { stepName } from "../../client/work/inputs.ts";
 import { describe } from "../../shared/arguments/describe.ts";
+import { stepName } from "../../work/inputs.ts";
 import { ApiError, badRequest } from "./errors.ts";
 import { isDotSegment } from "./options.ts";
 import type { Route, Target } from "./route.ts";

@@ -1,8 +1,8 @@
 /** The JSON Schemas of requests. The same objects validate a call and describe it in the OpenAPI document. */
 
 import { MAX_PART_LENGTH } from "../../client/kv/names.ts";
-import { hasReservedKey, LIMITS, taskLabels } from "../../client/work/inputs.ts";
 import { describe, isPlainObject } from "../../shared/arguments/describe.ts";
+import { hasReservedKey, LIMITS, taskLabels } from "../../work/inputs.ts";
 import { badRequest } from "./errors.ts";
 
 export type Shape = { readonly description?: string } & (

@@ -1,9 +1,9 @@
 /** Submits, reads and cancels a task. */
 
 import { hasCode } from "../../client/context/operation-context.ts";
-import { rejectUnique } from "../../client/work/inputs.ts";
-import { isUndecoded, readGroupStatuses } from "../../client/work/operations.ts";
 import type { TaskStatus } from "../../core.ts";
+import { rejectUnique } from "../../work/inputs.ts";
+import { isUndecoded, readGroupStatuses } from "../../work/operations.ts";
 import { wholeJson } from "./json.ts";
 import type { TaskApiSubmitOptions } from "./options.ts";
 import { type Call, jsonReply, type Reply, type Route, responseSchema } from "./route.ts";

@@ -2,10 +2,10 @@
 
 import { reasonOf } from "../../client/context/error-message.ts";
 import type { StandardSchema } from "../../client/kv/standard-schema.ts";
-import { messageSchemasOf } from "../../client/work/inputs.ts";
 import type { TaskType } from "../../core.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
+import { messageSchemasOf } from "../../work/inputs.ts";
 import { REQUEST, SEND } from "./message-routes.ts";
 import type { Route } from "./route.ts";
 

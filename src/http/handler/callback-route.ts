@@ -2,11 +2,11 @@
 
 import type { CallOptions } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { LIMITS } from "../../client/work/inputs.ts";
-import { resultsOfSteps } from "../../client/work/operations.ts";
 import type { TaskHandle } from "../../core.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { describe } from "../../shared/arguments/describe.ts";
+import { LIMITS } from "../../work/inputs.ts";
+import { resultsOfSteps } from "../../work/operations.ts";
 import { ApiError, badRequest } from "../api/errors.ts";
 import { jsonReply, type Route, responseSchema } from "../api/route.ts";
 import { integer, object } from "../api/shapes.ts";

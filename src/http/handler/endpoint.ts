@@ -14,9 +14,9 @@ import {
   UNAVAILABLE_CODE,
   UnavailableError,
 } from "../../client/context/unavailable.ts";
-import type { Signatures } from "../../client/transactions/http/signature.ts";
-import { HEADERS, MAX_BYTES } from "../../client/transactions/http/wire.ts";
 import { warn } from "../../shared/arguments/warning.ts";
+import type { Signatures } from "../../transactions/http/signature.ts";
+import { HEADERS, MAX_BYTES } from "../../transactions/http/wire.ts";
 import { Cooldown, MAX_COOLDOWN_MS } from "./cooldown.ts";
 import { type Exchange, exchange, type Limits } from "./exchange.ts";
 import type { HttpHandlerOptions } from "./options.ts";

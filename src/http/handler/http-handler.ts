@@ -4,14 +4,14 @@
  */
 
 import { SINGLE_ENDPOINT } from "../../client/context/unavailable.ts";
-import { Signatures } from "../../client/transactions/http/signature.ts";
-import { encodeBody } from "../../client/transactions/http/wire.ts";
-import { WrappedRun } from "../../client/work/hosting.ts";
 import type { RunningTask } from "../../core.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import { shownForm } from "../../shared/arguments/classes.ts";
 import { describeLoss } from "../../shared/arguments/json.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
+import { Signatures } from "../../transactions/http/signature.ts";
+import { encodeBody } from "../../transactions/http/wire.ts";
+import { WrappedRun } from "../../work/hosting.ts";
 import { Endpoint } from "./endpoint.ts";
 import { KeyCheck, keyOfCall, keyOfLongJob, refuseInStep } from "./idempotency-key.ts";
 import { type Callback, runLongJob } from "./long-job.ts";

@@ -5,8 +5,8 @@
  */
 
 import { createHash } from "node:crypto";
-import { type Caller, WrappedRun } from "../../client/work/hosting.ts";
 import type { RunningTask } from "../../core.ts";
+import { type Caller, WrappedRun } from "../../work/hosting.ts";
 
 /** What tells a call from the task's other calls. */
 export type CallIdentity = { readonly key: string } | { readonly input: unknown };

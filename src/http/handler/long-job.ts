@@ -11,9 +11,9 @@
  * messages. So if the route finds the attempt open, the handler finds the callback, which overrides any response.
  */
 
-import type { Signatures } from "../../client/transactions/http/signature.ts";
-import { sha256 } from "../../client/transactions/sha256.ts";
 import type { RunningTask, TaskStep } from "../../core.ts";
+import type { Signatures } from "../../transactions/http/signature.ts";
+import { sha256 } from "../../transactions/sha256.ts";
 import type { HttpCallbackOptions } from "./options.ts";
 import { errorOf, type Failure, failure, type Outcome, type ResponseOutcome } from "./outcome.ts";
 

@@ -1,10 +1,11 @@
 /** The arguments of `httpHandler`. */
-import { type HttpSecrets, validSecrets } from "../../client/transactions/http/signature.ts";
-import { LIMITS } from "../../client/work/inputs.ts";
+
 import { invalidArgument, nested, type Rule, required, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
 import { warnOnce } from "../../shared/arguments/warning.ts";
+import { type HttpSecrets, validSecrets } from "../../transactions/http/signature.ts";
+import { LIMITS } from "../../work/inputs.ts";
 
 /** Lets an endpoint respond with 202, and report the outcome later. */
 export interface HttpCallbackOptions {

@@ -1,10 +1,10 @@
 /** What an endpoint's response or callback means for its task. */
 
 import { reasonOf } from "../../client/context/error-message.ts";
-import { NonRetryableError } from "../../client/work/hosting.ts";
-import { hasReservedKey } from "../../client/work/inputs.ts";
 import { parseExact } from "../../shared/arguments/json.ts";
 import { outerDate } from "../../shared/arguments/outer-date.ts";
+import { NonRetryableError } from "../../work/hosting.ts";
+import { hasReservedKey } from "../../work/inputs.ts";
 import type { Reply } from "./exchange.ts";
 
 export interface Failure {

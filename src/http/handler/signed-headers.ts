@@ -1,7 +1,8 @@
 /** The headers that identify and authenticate a task's request. */
-import type { Signatures } from "../../client/transactions/http/signature.ts";
-import { HEADERS } from "../../client/transactions/http/wire.ts";
+
 import { outerDate } from "../../shared/arguments/outer-date.ts";
+import type { Signatures } from "../../transactions/http/signature.ts";
+import { HEADERS } from "../../transactions/http/wire.ts";
 
 export const KEY_V2 = "quorate-idempotency-key-v2";
 export const SIGNATURE_V2 = "quorate-signature-v2";

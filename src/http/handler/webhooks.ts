@@ -1,5 +1,5 @@
 /** Describes the requests of `httpHandler` in the task API's OpenAPI document. */
-import { HEADERS } from "../../client/transactions/http/wire.ts";
+import { HEADERS } from "../../transactions/http/wire.ts";
 import { responseSchema } from "../api/route.ts";
 import { KEY_V2, SIGNATURE_V2 } from "./signed-headers.ts";
 

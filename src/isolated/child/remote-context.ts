@@ -1,10 +1,10 @@
 /** The context of one call in a child. Its methods become requests to the worker. */
 
-import { logTextOf } from "../../client/work/tasks/worker/attempt/log-text.ts";
-import { RUN_ID } from "../../client/work/tasks/worker/attempt/run-id.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { ClassRegistry } from "../../shared/arguments/classes.ts";
 import { asContext } from "../../shared/arguments/context.ts";
+import { logTextOf } from "../../work/tasks/worker/attempt/log-text.ts";
+import { RUN_ID } from "../../work/tasks/worker/attempt/run-id.ts";
 import { type Kind, MEMBERS } from "../contexts.ts";
 import { unpack } from "../packed-errors.ts";
 import type { Outcome, Run } from "../protocol.ts";

@@ -1,6 +1,6 @@
 /**
  * Sets the transaction coordinator's ID and slots aside in a keyspace that may lack later decisions. The store then gets
- * a new ID, and presumes no abort for the old one (`client/transactions/coordinator/restored-log.ts`).
+ * a new ID, and presumes no abort for the old one (`transactions/coordinator/restored-log.ts`).
  */
 import { isCoordinatorId, REALM_KEY, restoredKeyOf, SLOTS } from "../../shared/wire/coordinator-keys.ts";
 import type { RequestOp } from "../../shared/wire/kv.ts";

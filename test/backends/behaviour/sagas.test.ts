@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../../src/client/api/quorate.ts";
-import { refused } from "../../../src/client/transactions/saga/errors.ts";
-import { type SagaPlan, saga } from "../../../src/client/transactions/saga/plan.ts";
-import { storeBarrier } from "../../../src/client/transactions/tcc/store-barrier.ts";
+import { refused } from "../../../src/transactions/saga/errors.ts";
+import { type SagaPlan, saga } from "../../../src/transactions/saga/plan.ts";
+import { storeBarrier } from "../../../src/transactions/tcc/store-barrier.ts";
 import { type BehaviourFixture, fixtureFromEnvironment, skip } from "./fixture.ts";
 
 const SUITE_MS = 600_000;

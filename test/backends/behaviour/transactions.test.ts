@@ -7,8 +7,8 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { json } from "../../../src/client/kv/codec.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import type { QuorateError } from "../../../src/errors.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 import { type BehaviourFixture, fixtureFromEnvironment, skip } from "./fixture.ts";
 
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));

@@ -6,7 +6,7 @@ import { CONSUL, ConsulServer } from "./server.ts";
 conformance({
   name: "Consul",
   skip: missing(CONSUL),
-  module: new URL("../../../src/client/backends/consul/index.ts", import.meta.url),
+  module: new URL("../../../src/backends/consul/index.ts", import.meta.url),
   shortTtlMs: 10_000,
   async start() {
     const [token, secret] = [randomUUID(), randomUUID()];

@@ -15,8 +15,8 @@ import {
   connect,
   type HeldLock,
   type QuorateError,
-} from "../../../src/client/backends/consul/index.ts";
-import type { Entry } from "../../../src/client/backends/consul/kv.ts";
+} from "../../../src/backends/consul/index.ts";
+import type { Entry } from "../../../src/backends/consul/kv.ts";
 import { type Certificate, CertificateAuthority } from "../../cli/certificates.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
@@ -226,7 +226,7 @@ describe("Consul", { skip: missing(CONSUL), concurrency: 4, timeout: 600_000 }, 
     const program = `const { connect } = await import(process.argv[1]);
       const q = await connect("consul://", { connectTimeoutMs: 60_000 });
       console.log(String(await q.counter("env").add(7, { timeoutMs: 60_000 })));`;
-    const module = import.meta.resolve("../../../src/client/backends/consul/index.ts");
+    const module = import.meta.resolve("../../../src/backends/consul/index.ts");
     assert.equal(await output(process.execPath, ["--input-type=module", "-e", program, module], { env }), "7\n");
   });
 

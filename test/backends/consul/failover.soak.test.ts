@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { connect } from "../../../src/client/backends/consul/index.ts";
+import { connect } from "../../../src/backends/consul/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { assertClientsContinue } from "../conformance/broken-node.ts";
@@ -39,7 +39,7 @@ describe("three Consul servers", { skip: missing(CONSUL), timeout: 900_000 }, ()
       await killed.kill();
     };
     const { acquisitions } = await contend({
-      module: new URL("../../../src/client/backends/consul/index.ts", import.meta.url),
+      module: new URL("../../../src/backends/consul/index.ts", import.meta.url),
       url: urlOf([first, ...servers]),
       options: { sessionTtlMs: 10_000 },
       faults: [kill, () => killed.restart(), kill, () => killed.restart()],

@@ -1,5 +1,5 @@
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/consul/index.ts";
+import { connect } from "../../../src/backends/consul/index.ts";
 import { assertTraceEnds } from "../../integrations/telemetry/request-trace.ts";
 import { missing } from "../../support/programs.ts";
 import { CONSUL, ConsulServer } from "./server.ts";

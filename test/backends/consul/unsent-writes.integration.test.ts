@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/consul/index.ts";
+import { connect } from "../../../src/backends/consul/index.ts";
 import { HttpClient } from "../../../src/shared/node/http-client.ts";
 import { givesUp, PATIENT } from "../../jobs/unsent-writes.ts";
 import { missing } from "../../support/programs.ts";

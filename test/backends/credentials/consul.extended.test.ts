@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/consul/index.ts";
+import { connect } from "../../../src/backends/consul/index.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { missing } from "../../support/programs.ts";
 import { CONSUL, ConsulServer } from "../consul/server.ts";

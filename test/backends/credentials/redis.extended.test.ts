@@ -3,7 +3,7 @@ import { describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { createClient } from "@redis/client";
 import { Cluster, Redis } from "ioredis";
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";

@@ -3,7 +3,7 @@ import { randomUUID } from "node:crypto";
 import { mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { s3 } from "../../../src/client/backends/files/index.ts";
+import { s3 } from "../../../src/backends/files/index.ts";
 import { start } from "../../../src/index.ts";
 import { issueCertificate } from "../../../src/shared/node/certificates.ts";
 import { freePort } from "../../support/ports.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import pg from "pg";
-import { connect as connectPostgres } from "../../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { connect } from "../../../src/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";

@@ -1,5 +1,5 @@
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/zookeeper/index.ts";
+import { connect } from "../../../src/backends/zookeeper/index.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";

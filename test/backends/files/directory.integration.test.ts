@@ -3,7 +3,7 @@ import { mkdirSync, mkdtempSync, readdirSync, renameSync, rmSync } from "node:fs
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { directory } from "../../../src/client/backends/files/index.ts";
+import { directory } from "../../../src/backends/files/index.ts";
 import { start, text } from "../../../src/index.ts";
 import { missing, output } from "../../support/programs.ts";
 import { missingTarget } from "../../support/target.ts";

@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { directory, type FileStorage } from "../../../src/client/backends/files/index.ts";
+import { directory, type FileStorage } from "../../../src/backends/files/index.ts";
 import { all, assertBytes, chunked, collect, interrupted, MIB } from "./context.ts";
 import { type GlusterMount, GlusterVolume, missingGluster } from "./gluster.ts";
 import { staleCacheTests } from "./gluster-caches.ts";

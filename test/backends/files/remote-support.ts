@@ -2,7 +2,7 @@
 import { once } from "node:events";
 import { createServer, type RequestListener } from "node:http";
 import type { TestContext } from "node:test";
-import type { FileStorage } from "../../../src/client/backends/files/index.ts";
+import type { FileStorage } from "../../../src/backends/files/index.ts";
 import { freePort } from "../../support/ports.ts";
 
 export const MIB: number = 2 ** 20;

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { buffer } from "node:stream/consumers";
 import { test } from "node:test";
-import { hdfs, s3 } from "../../../src/client/backends/files/index.ts";
+import { hdfs, s3 } from "../../../src/backends/files/index.ts";
 import { missing } from "../../support/programs.ts";
 import { SlowLink } from "../overload/slow-link.ts";
 import { BUCKET, connectionTo, MINIO, MinioServer } from "../s3/server.ts";

@@ -1,6 +1,6 @@
 /** Runs HDFS with its default delays and limits, with which every write takes about half a second. */
 import { after, before, describe, test } from "node:test";
-import { hdfs } from "../../../src/client/backends/files/index.ts";
+import { hdfs } from "../../../src/backends/files/index.ts";
 import { missing } from "../../support/programs.ts";
 import { assertOutlastsOutages } from "../files/policy.ts";
 import { LONG_TIMEOUTS } from "../files/remote-support.ts";

@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { buffer, text } from "node:stream/consumers";
 import { test } from "node:test";
-import { hdfs } from "../../../src/client/backends/files/index.ts";
+import { hdfs } from "../../../src/backends/files/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { chunked, LONG_TIMEOUTS, MIB, namesIn } from "../files/remote-support.ts";

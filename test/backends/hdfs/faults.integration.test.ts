@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { hdfs } from "../../../src/client/backends/files/index.ts";
+import { hdfs } from "../../../src/backends/files/index.ts";
 import { freeUrl } from "../../support/ports.ts";
 import { chunked, LONG_TIMEOUTS, mockServer, namesIn } from "../files/remote-support.ts";
 

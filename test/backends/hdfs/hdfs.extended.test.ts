@@ -3,7 +3,7 @@ import { randomBytes } from "node:crypto";
 import { readFileSync } from "node:fs";
 import { buffer, text } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
-import { type FileStorage, type HdfsOptions, hdfs } from "../../../src/client/backends/files/index.ts";
+import { type FileStorage, type HdfsOptions, hdfs } from "../../../src/backends/files/index.ts";
 import { CertificateAuthority } from "../../cli/certificates.ts";
 import { missing } from "../../support/programs.ts";
 import { httpProxy, refusals } from "../files/http-proxy.ts";

@@ -1,7 +1,7 @@
 /** The main guarantees of files on HDFS, for the gate. `hdfs.extended.test.ts` has the whole suite. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { hdfs } from "../../../src/client/backends/files/index.ts";
+import { hdfs } from "../../../src/backends/files/index.ts";
 import { missing } from "../../support/programs.ts";
 import { httpProxy, refusals } from "../files/http-proxy.ts";
 import { assertOutlastsOutages } from "../files/policy.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { connect } from "../../../src/client/backends/kafka/index.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { soak } from "../messages/soak.ts";

@@ -1,13 +1,13 @@
 /** Starts the Kafka broker that the integration tests share, with a listener for each kind of connection. */
 import { readFileSync } from "node:fs";
 import { Admin } from "@platformatic/kafka";
-import { connect, type KafkaConnection } from "../../../src/client/backends/kafka/index.ts";
+import { connect, type KafkaConnection } from "../../../src/backends/kafka/index.ts";
 import { CertificateAuthority } from "../../cli/certificates.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/ports.ts";
 import { KafkaServer, type KafkaSettings } from "./server.ts";
 
-export const MODULE: URL = new URL("../../../src/client/backends/kafka/index.ts", import.meta.url);
+export const MODULE: URL = new URL("../../../src/backends/kafka/index.ts", import.meta.url);
 /** Options for clients that must not time out on a loaded machine. */
 export const LONG_TIMEOUTS = { sessionTtlMs: 120_000, connectTimeoutMs: 60_000 };
 export const PASSWORD = "s3cret-word";

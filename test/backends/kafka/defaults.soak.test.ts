@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import { Worker } from "node:worker_threads";
-import { connect } from "../../../src/client/backends/kafka/index.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
 import { within } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { becomes } from "../messages/steps.ts";

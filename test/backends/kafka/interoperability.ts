@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { test } from "node:test";
 import { ConfigResourceTypes, Producer, stringSerializers } from "@platformatic/kafka";
-import { json } from "../../../src/client/backends/kafka/index.ts";
-import { derivedName } from "../../../src/client/backends/kafka/layout.ts";
+import { json } from "../../../src/backends/kafka/index.ts";
+import { derivedName } from "../../../src/backends/kafka/layout.ts";
 import { becomes, LIMIT, numbered, take, valuesOf } from "../messages/steps.ts";
 import type { Context } from "./context.ts";
 

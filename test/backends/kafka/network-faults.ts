@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/kafka/index.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { becomes, next, numbered, take, valuesOf } from "../messages/steps.ts";
 import { type Context, LONG_TIMEOUTS } from "./context.ts";

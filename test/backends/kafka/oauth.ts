@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
-import { connect, type KafkaOptions } from "../../../src/client/backends/kafka/index.ts";
+import { connect, type KafkaOptions } from "../../../src/backends/kafka/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { output } from "../../support/programs.ts";
 import { take, valuesOf } from "../messages/steps.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Admin } from "@platformatic/kafka";
-import { connect } from "../../../src/client/backends/kafka/index.ts";
-import { derivedName } from "../../../src/client/backends/kafka/layout.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
+import { derivedName } from "../../../src/backends/kafka/layout.ts";
 import { eventually } from "../../support/eventually.ts";
 import { becomes, HOUR_MS, LIMIT, latch, next, numbered, take, valuesOf } from "../messages/steps.ts";
 import { type Context, LONG_TIMEOUTS } from "./context.ts";

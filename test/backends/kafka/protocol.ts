@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { connect } from "../../../src/client/backends/kafka/index.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { numbered } from "../messages/steps.ts";
 import { type Context, LONG_TIMEOUTS } from "./context.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { ConfigResourceTypes, Producer } from "@platformatic/kafka";
-import { json, type KafkaMessage } from "../../../src/client/backends/kafka/index.ts";
+import { json, type KafkaMessage } from "../../../src/backends/kafka/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { next, numbered, take, valuesOf } from "../messages/steps.ts";
 import type { Context } from "./context.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { Socket } from "node:net";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/kafka/index.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
 import { missing } from "../../support/programs.ts";
 import { messageSmokeTests } from "../messages/smoke.ts";
 import { LIMIT } from "../messages/steps.ts";

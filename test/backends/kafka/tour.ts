@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { KafkaConnection } from "../../../src/client/backends/kafka/index.ts";
+import type { KafkaConnection } from "../../../src/backends/kafka/index.ts";
 import { becomes, next, take, valuesOf } from "../messages/steps.ts";
 
 /** Sends every kind of request that the client has, except those of `drop()`, and checks the results. */

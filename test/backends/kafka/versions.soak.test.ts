@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { connect } from "../../../src/client/backends/kafka/index.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { fromMaven, fromNpm } from "../../support/install.ts";
 import { freePort } from "../../support/ports.ts";

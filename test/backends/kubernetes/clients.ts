@@ -1,9 +1,5 @@
 /** Helpers that connect clients to a test's own API server. */
-import {
-  connect,
-  type KubernetesClient,
-  type KubernetesOptions,
-} from "../../../src/client/backends/kubernetes/index.ts";
+import { connect, type KubernetesClient, type KubernetesOptions } from "../../../src/backends/kubernetes/index.ts";
 import type { ApiServer, KubeconfigFields } from "./server.ts";
 
 export const LEASES = "/apis/coordination.k8s.io/v1/namespaces/default/leases";

@@ -7,7 +7,7 @@ const url = "kubernetes://default";
 conformance({
   name: "Kubernetes",
   skip: missingApiServer(),
-  module: new URL("../../../src/client/backends/kubernetes/index.ts", import.meta.url),
+  module: new URL("../../../src/backends/kubernetes/index.ts", import.meta.url),
   shortTtlMs: 5_000,
   async start() {
     const server = await ApiServer.start();

@@ -126,7 +126,7 @@ export function faultTests(server: ApiServer): void {
   it("works with the oldest supported client library", { skip: missing(OLDEST_LIBRARY) }, async () => {
     const options = { ...LONG_LIMITS, kubeconfig: server.kubeconfig() };
     const program = `
-      const { connect } = await import("${import.meta.resolve("../../../src/client/backends/kubernetes/index.ts")}");
+      const { connect } = await import("${import.meta.resolve("../../../src/backends/kubernetes/index.ts")}");
       const q = await connect("kubernetes://", ${JSON.stringify(options)});
       console.log(await q.lock("oldest").run(async (lock) => lock.held));
       await q.close();`;

@@ -3,7 +3,7 @@ import { once } from "node:events";
 import { connect, createServer } from "node:net";
 import { json } from "node:stream/consumers";
 import { it } from "node:test";
-import { type LeaseObject, microTime, writtenAt } from "../../../src/client/backends/kubernetes/layout.ts";
+import { type LeaseObject, microTime, writtenAt } from "../../../src/backends/kubernetes/layout.ts";
 import { eventually } from "../../support/eventually.ts";
 import { CALL, connectTo, LEASES } from "./clients.ts";
 import { startHttpProxy } from "./http-proxy.ts";

@@ -13,7 +13,7 @@ test("8 processes with a service account contend for locks while the API server 
   const { user, token } = await createAccount(server, "default", "app");
   await grant(server, user);
   const { acquisitions } = await contend({
-    module: new URL("../../../src/client/backends/kubernetes/index.ts", import.meta.url),
+    module: new URL("../../../src/backends/kubernetes/index.ts", import.meta.url),
     url: "kubernetes://default",
     options: { ...LONG_LIMITS, sessionTtlMs: 10_000, kubeconfig: server.kubeconfig({ user: { token } }) },
     faults: [() => server.restart(), () => server.restart()],

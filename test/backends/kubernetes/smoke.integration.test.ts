@@ -22,7 +22,7 @@ describe("Kubernetes", { skip: missingApiServer() }, async () => {
   describe("conformance", () => {
     const suite = new SuiteContext({
       name: "Kubernetes",
-      module: new URL("../../../src/client/backends/kubernetes/index.ts", import.meta.url),
+      module: new URL("../../../src/backends/kubernetes/index.ts", import.meta.url),
       shortTtlMs: 5_000,
       start: async () => ({
         port: server.port,

@@ -2,7 +2,7 @@
  * A common interface for a queue and for a topic with one consumer group, so that a scenario is written once for both.
  */
 import type { Codec } from "../../../src/client/kv/codec.ts";
-import type * as neutral from "../../../src/client/work/api/interfaces.ts";
+import type * as neutral from "../../../src/work/api/interfaces.ts";
 import type { Kind, MessageClient } from "./fixture.ts";
 
 export interface ChannelOptions<T> {

@@ -1,6 +1,6 @@
 /** The interfaces that a backend implements for the queue and topic conformance suites. */
 import type { StatusProvider } from "../../../src/client/coordination/interfaces.ts";
-import type { QueueProvider, TopicProvider } from "../../../src/client/work/api/interfaces.ts";
+import type { QueueProvider, TopicProvider } from "../../../src/work/api/interfaces.ts";
 import type { Address, ServerFixture } from "../conformance/fixture.ts";
 
 export type Kind = "queue" | "topic";

@@ -1,8 +1,8 @@
 /** Tests `onShutdown` on real brokers. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as kafka from "../../../src/client/backends/kafka/index.ts";
-import * as rabbitmq from "../../../src/client/backends/rabbitmq/index.ts";
+import * as kafka from "../../../src/backends/kafka/index.ts";
+import * as rabbitmq from "../../../src/backends/rabbitmq/index.ts";
 import { missing } from "../../support/programs.ts";
 import { LONG_TIMEOUTS as KAFKA_TIMEOUTS, startContext } from "../kafka/context.ts";
 import { KAFKA } from "../kafka/server.ts";

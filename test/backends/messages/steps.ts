@@ -1,7 +1,7 @@
 /** Steps and assertions that several message scenarios share. */
 import assert from "node:assert/strict";
-import type { MessageConsumer, MessageProcessor, ReceivedMessage } from "../../../src/client/work/api/interfaces.ts";
 import { QuorateError } from "../../../src/errors.ts";
+import type { MessageConsumer, MessageProcessor, ReceivedMessage } from "../../../src/work/api/interfaces.ts";
 import { eventually } from "../../support/eventually.ts";
 import { LIMIT } from "../conformance/steps.ts";
 import type { Channel } from "./channel.ts";

@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/backends/consul/index.ts";
+import { connect } from "../../../src/backends/consul/index.ts";
 import { missing } from "../../support/programs.ts";
 import { CONSUL, ConsulServer } from "../consul/server.ts";
 import { describeLockBackend } from "./lock-backend.ts";

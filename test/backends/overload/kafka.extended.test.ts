@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/backends/kafka/index.ts";
+import { connect } from "../../../src/backends/kafka/index.ts";
 import { freePort } from "../../support/ports.ts";
 import { missing } from "../../support/programs.ts";
 import { KAFKA, KafkaServer } from "../kafka/server.ts";

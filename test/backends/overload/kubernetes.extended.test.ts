@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/backends/kubernetes/index.ts";
+import { connect } from "../../../src/backends/kubernetes/index.ts";
 import { through } from "../kubernetes/clients.ts";
 import { ApiServer, missingApiServer } from "../kubernetes/server.ts";
 import { describeLockBackend } from "./lock-backend.ts";

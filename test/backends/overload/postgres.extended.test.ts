@@ -1,7 +1,7 @@
 /** The PostgreSQL store behind a link with latency. Each of its connections carries one statement at a time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { SlowLink } from "./slow-link.ts";

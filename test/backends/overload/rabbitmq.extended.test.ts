@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/backends/rabbitmq/index.ts";
+import { connect } from "../../../src/backends/rabbitmq/index.ts";
 import { missing } from "../../support/programs.ts";
 import { RABBITMQ, RabbitServer } from "../rabbitmq/server.ts";
 import { MessageAudit } from "./message-audit.ts";

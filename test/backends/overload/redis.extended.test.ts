@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { missing } from "../../support/programs.ts";
 import { DURABLE, REDIS, RedisServer } from "../redis/server.ts";
 import { describeLockBackend } from "./lock-backend.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { start } from "../../../src/index.ts";
 import { replica } from "../../../src/replica/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

@@ -1,4 +1,4 @@
-import { connect } from "../../../src/client/backends/zookeeper/index.ts";
+import { connect } from "../../../src/backends/zookeeper/index.ts";
 import { missing } from "../../support/programs.ts";
 import { ZOOKEEPER, ZooKeeperServer } from "../zookeeper/server.ts";
 import { describeLockBackend } from "./lock-backend.ts";

@@ -30,7 +30,7 @@ await pool.end();`;
 
 /** Gives the project a copy of the sources in which the SQL is embedded, as it is in the package. */
 function embedSql(project: string): void {
-  const module = "src/client/backends/postgres/sql/files.ts";
+  const module = "src/backends/postgres/sql/files.ts";
   rmSync(join(project, "src"));
   cpSync(join(root, "src"), join(project, "src"), { recursive: true });
   writeFileSync(join(project, module), inlineSql().load(join(root, module)));

@@ -1,6 +1,6 @@
 /** Steps that the tests of operating the store share. */
 import { randomUUID } from "node:crypto";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { prefixRange } from "../../../src/client/kv/requests.ts";
 import { eventually } from "../../support/eventually.ts";
 

@@ -1,7 +1,7 @@
 /** `idle_session_timeout` closes the new connections of a starting process that is busy. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Connection } from "../../../src/client/backends/postgres/connection/pg.ts";
+import { Connection } from "../../../src/backends/postgres/connection/pg.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { exercise, open } from "./clients.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { Pool } from "../../../src/client/backends/postgres/connection/pool.ts";
+import { Pool } from "../../../src/backends/postgres/connection/pool.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
 import { missingPostgres } from "../../support/postgres-service.ts";
 import { LIMIT, open } from "./clients.ts";

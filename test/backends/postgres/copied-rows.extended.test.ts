@@ -1,9 +1,9 @@
 /** Copies a store's rows into existing tables, with PostgreSQL's own tools. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { SCHEMA_VERSION } from "../../../src/client/backends/postgres/sql/migrations.ts";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
-import { grantScript, migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
+import { SCHEMA_VERSION } from "../../../src/backends/postgres/sql/migrations.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
+import { grantScript, migrationScript } from "../../../src/backends/postgres/sql/script.ts";
 import { APP_ROLE, POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing, output } from "../../support/programs.ts";
 import { releasedSql } from "../../support/released-schema.ts";

@@ -1,7 +1,7 @@
 /** `quorate ui` on PostgreSQL. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { ROUTES } from "../../../src/dashboard/api.ts";
 import { RunningCommand } from "../../cli/command.ts";
 import { CHROMIUM, launchBrowser, openPage } from "../../integrations/dashboard/browser.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import * as fc from "fast-check";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { comparison, deleteOp, getOp, isAbsent, putOp } from "../../../src/client/kv/requests.ts";

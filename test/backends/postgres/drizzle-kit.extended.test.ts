@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { appendFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { fromNpm } from "../../support/install.ts";
 import { PGBOUNCER } from "../../support/pgbouncer.ts";
 import { POSTGRES } from "../../support/postgres-server.ts";

@@ -1,7 +1,7 @@
 /** A process that guards a transaction and writes a row. After a line on its input, it reports whether it could commit. */
 import { once } from "node:events";
 import pg from "pg";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 
 const [url, schema, statement] = process.argv.slice(2);
 await using q = await connect(url, { schema, sessionTtlMs: 5_000, connectTimeoutMs: 60_000, guardTimeoutMs: 120_000 });

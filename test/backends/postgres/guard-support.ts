@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import pg from "pg";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { eventually } from "../../support/eventually.ts";
 
 export const LEVELS = ["READ COMMITTED", "REPEATABLE READ", "SERIALIZABLE"];

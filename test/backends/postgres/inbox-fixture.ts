@@ -1,7 +1,7 @@
 /** A schema of its own for each test of transactional enqueueing. */
 import { randomUUID } from "node:crypto";
 import pg from "pg";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const warnings = [];

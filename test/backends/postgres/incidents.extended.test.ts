@@ -1,8 +1,8 @@
 /** `quorate incidents` on PostgreSQL, with the rows of the inbox. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { KEY_IS_FULL } from "../../../src/client/backends/postgres/inbox/waiting-rows.ts";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { KEY_IS_FULL } from "../../../src/backends/postgres/inbox/waiting-rows.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { quorate } from "../../cli/command.ts";
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

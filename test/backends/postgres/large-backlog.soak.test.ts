@@ -2,13 +2,13 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { comparison, prefixRange, putRequest, rangeRequest } from "../../../src/client/kv/requests.ts";
-import { MAX_COUNT } from "../../../src/client/work/operations/views/names.ts";
 import { getOverview } from "../../../src/dashboard/routes/overview.ts";
 import { getQueue } from "../../../src/dashboard/routes/queues.ts";
 import { getTaskType } from "../../../src/dashboard/routes/tasks.ts";
 import { SortOrder } from "../../../src/shared/wire/kv.ts";
+import { MAX_COUNT } from "../../../src/work/operations/views/names.ts";
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

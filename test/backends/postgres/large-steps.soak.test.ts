@@ -1,7 +1,7 @@
 /** Steps whose results exceed one request, on PostgreSQL. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { checkOut, importEntryPoint, LATEST, missingHistory } from "../../upgrades/releases.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
-import { endOf } from "../../../src/client/backends/postgres/store/wire.ts";
+import { endOf } from "../../../src/backends/postgres/store/wire.ts";
 import { RemoteWatch } from "../../../src/client/connection/remote/remote-watch.ts";
 import { deleteOp, putOp } from "../../../src/client/kv/requests.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";

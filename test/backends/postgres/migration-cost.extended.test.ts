@@ -1,9 +1,9 @@
 /** Writers wait for a migration. This checks every one, including those added later, for work that grows with the data. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { SCHEMA_VERSION } from "../../../src/client/backends/postgres/sql/migrations.ts";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
-import { migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
+import { SCHEMA_VERSION } from "../../../src/backends/postgres/sql/migrations.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
+import { migrationScript } from "../../../src/backends/postgres/sql/script.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { releasedSql } from "../../support/released-schema.ts";

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { NotifyWaits } from "../../../src/client/backends/postgres/connection/notify-waits.ts";
-import { Connection } from "../../../src/client/backends/postgres/connection/pg.ts";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
+import { NotifyWaits } from "../../../src/backends/postgres/connection/notify-waits.ts";
+import { Connection } from "../../../src/backends/postgres/connection/pg.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

@@ -1,11 +1,11 @@
 /** Upgrades stores that are in use, and builds the index of task IDs afterwards. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { SCHEMA_VERSION } from "../../../src/client/backends/postgres/sql/migrations.ts";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
-import { migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
-import { findPending } from "../../../src/client/backends/postgres/sql/views/pending-index.ts";
-import { findTaskIndex } from "../../../src/client/backends/postgres/sql/views/task-index.ts";
+import { SCHEMA_VERSION } from "../../../src/backends/postgres/sql/migrations.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
+import { migrationScript } from "../../../src/backends/postgres/sql/script.ts";
+import { findPending } from "../../../src/backends/postgres/sql/views/pending-index.ts";
+import { findTaskIndex } from "../../../src/backends/postgres/sql/views/task-index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { PGBOUNCER, Pgbouncer } from "../../support/pgbouncer.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
@@ -89,7 +89,7 @@ describe("the upgrade of a store with data", { skip: missing(POSTGRES) }, () => 
     test(`is finished by the server after the client has ${s}`, async (t) => {
       await install(s);
       const old = await session(t, OLD_SNAPSHOT);
-      const program = `import { connect } from "${import.meta.resolve("../../../src/client/backends/postgres/index.ts")}";
+      const program = `import { connect } from "${import.meta.resolve("../../../src/backends/postgres/index.ts")}";
         import pg from "${import.meta.resolve("pg")}";
         const pool = new pg.Pool({ connectionString: "${server.connectionString}", options: "-c client_connection_check_interval=10" });
         const q = await connect(pool, ${JSON.stringify({ ...PATIENT, schema: s })});

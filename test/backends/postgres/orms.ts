@@ -5,7 +5,7 @@ import { randomUUID } from "node:crypto";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { promisify } from "node:util";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { codeOn } from "../../manual/page.ts";
 import { createProject } from "../../manual/project.ts";
 import { fromNpm } from "../../support/install.ts";

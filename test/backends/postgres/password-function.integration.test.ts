@@ -4,7 +4,7 @@ import { after, before, describe, test } from "node:test";
 import { inspect } from "node:util";
 import { compileFunction } from "node:vm";
 import pg from "pg";
-import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
+import { postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
 import { codeOn } from "../../manual/page.ts";
 import { freePorts } from "../../support/ports.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
@@ -59,7 +59,7 @@ describe("a PostgreSQL password function", { skip: missing(POSTGRES) }, () => {
     // A process emits the warning only once.
     for (const source of ["options", "new pg.Pool(options)"]) {
       const program = `import pg from "${import.meta.resolve("pg")}";
-        import { postgres } from "${import.meta.resolve("../../../src/client/transactions/databases/postgres/postgres.ts")}";
+        import { postgres } from "${import.meta.resolve("../../../src/transactions/databases/postgres/postgres.ts")}";
         process.on("warning", ({ message }) => console.log(message));
         const options = { connectionString: "${server.connectionString}", password: () => "" };
         postgres("db", ${source});`;

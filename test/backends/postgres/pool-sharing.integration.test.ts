@@ -1,8 +1,8 @@
 /** Background work and shared statements in the pool, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Logins } from "../../../src/client/backends/postgres/connection/logins.ts";
-import { Pool } from "../../../src/client/backends/postgres/connection/pool.ts";
+import { Logins } from "../../../src/backends/postgres/connection/logins.ts";
+import { Pool } from "../../../src/backends/postgres/connection/pool.ts";
 import { StoreFixture } from "../../../src/client/connection/remote/testing/store-fixture.ts";
 import { BACKGROUND_CALLER } from "../../../src/client/context/caller.ts";
 import { OperationContext } from "../../../src/client/context/operation-context.ts";

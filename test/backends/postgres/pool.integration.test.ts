@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate as settle } from "node:timers/promises";
-import { Logins } from "../../../src/client/backends/postgres/connection/logins.ts";
-import { Pool } from "../../../src/client/backends/postgres/connection/pool.ts";
+import { Logins } from "../../../src/backends/postgres/connection/logins.ts";
+import { Pool } from "../../../src/backends/postgres/connection/pool.ts";
 import { OPERATION, SESSION_WRITE } from "../../../src/client/context/admission.ts";
 import { OperationContext } from "../../../src/client/context/operation-context.ts";
 import { ManualClock } from "../../../src/shared/grpc/testing/manual-clock.ts";

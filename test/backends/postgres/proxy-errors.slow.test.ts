@@ -1,9 +1,9 @@
 /** Classifies the errors of poolers and proxies, as `pg` receives them from an imitation. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { classify, hadNoEffect, isOverLimit } from "../../../src/client/backends/postgres/connection/errors.ts";
-import { diallerFor } from "../../../src/client/backends/postgres/connection/target.ts";
-import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
+import { classify, hadNoEffect, isOverLimit } from "../../../src/backends/postgres/connection/errors.ts";
+import { diallerFor } from "../../../src/backends/postgres/connection/target.ts";
+import { postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
 import { PoolerImitation } from "../../support/pooler-imitation.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
 import { missingPostgres } from "../../support/postgres-service.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { Readable } from "node:stream";
 import { test } from "node:test";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { run } from "../../../src/cli/program.ts";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 

@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { deleteOp, getOp, isAbsent, putOp } from "../../../src/client/kv/requests.ts";
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

@@ -1,7 +1,7 @@
 /** The manual's code for transactional enqueueing. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { read } from "../../manual/page.ts";
 import { PGBOUNCER } from "../../support/pgbouncer.ts";
 import { POSTGRES } from "../../support/postgres-server.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { describe, type TestContext, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import pg from "pg";
-import { waitsForAll } from "../../../src/client/backends/postgres/connection/durability.ts";
+import { waitsForAll } from "../../../src/backends/postgres/connection/durability.ts";
 import { getOp, putRequest } from "../../../src/client/kv/requests.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

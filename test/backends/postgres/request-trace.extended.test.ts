@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { context, ROOT_CONTEXT, trace } from "@opentelemetry/api";
 import pg from "pg";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { assertTraceEnds } from "../../integrations/telemetry/request-trace.ts";
 import { inRequest, registerSdk } from "../../integrations/telemetry/sdk.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

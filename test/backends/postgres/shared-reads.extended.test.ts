@@ -1,7 +1,7 @@
 /** Reads that wait for the only connection share statements, and get what each would get alone. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Connection } from "../../../src/client/backends/postgres/connection/pg.ts";
+import { Connection } from "../../../src/backends/postgres/connection/pg.ts";
 import { comparison, getOp, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { createMonitor } from "../../../src/monitoring/index.ts";
 import { inBackground } from "../../../src/shared/arguments/background.ts";

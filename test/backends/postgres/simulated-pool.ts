@@ -1,7 +1,7 @@
 /** A pool in virtual time, on a server whose connections can be slow, queued or silent. */
 import { setImmediate as settle } from "node:timers/promises";
-import { Logins } from "../../../src/client/backends/postgres/connection/logins.ts";
-import { Pool } from "../../../src/client/backends/postgres/connection/pool.ts";
+import { Logins } from "../../../src/backends/postgres/connection/logins.ts";
+import { Pool } from "../../../src/backends/postgres/connection/pool.ts";
 import { OperationContext } from "../../../src/client/context/operation-context.ts";
 import { ManualClock } from "../../../src/shared/grpc/testing/manual-clock.ts";
 

@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

@@ -4,7 +4,7 @@ import { missingPostgres, type Route, startPostgres } from "../../support/postgr
 import type { BackendFixture } from "../conformance/fixture.ts";
 import type { MessageFixture } from "../messages/fixture.ts";
 
-export const MODULE = new URL("../../../src/client/backends/postgres/index.ts", import.meta.url);
+export const MODULE = new URL("../../../src/backends/postgres/index.ts", import.meta.url);
 
 export function fixtureFor(route: Route, options?: PostgresServerOptions): BackendFixture & MessageFixture {
   return {

@@ -1,9 +1,9 @@
 /** Filters of encrypted tasks on PostgreSQL, and the migration that shows their keys in SQL. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
-import { migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
+import { migrationScript } from "../../../src/backends/postgres/sql/script.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
 import { addTenants, checkFilters, KEY } from "../../jobs/management/task-filter-support.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

@@ -4,7 +4,7 @@ import { randomUUID } from "node:crypto";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { TASK_INDEX } from "../../../src/client/backends/postgres/sql/views/task-index.ts";
+import { TASK_INDEX } from "../../../src/backends/postgres/sql/views/task-index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";

@@ -2,10 +2,10 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
-import { SCHEMA_VERSION } from "../../../src/client/backends/postgres/sql/migrations.ts";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
-import { grantScript, migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
+import { SCHEMA_VERSION } from "../../../src/backends/postgres/sql/migrations.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
+import { grantScript, migrationScript } from "../../../src/backends/postgres/sql/script.ts";
 import { APP_ROLE, POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing, output } from "../../support/programs.ts";
 import { releasedSql } from "../../support/released-schema.ts";

@@ -13,9 +13,9 @@ import { getCACertificates, setDefaultCACertificates, TLSSocket } from "node:tls
 import { inspect } from "node:util";
 import pg from "pg";
 import { parse } from "pg-connection-string";
-import { diallerFor } from "../../../src/client/backends/postgres/connection/target.ts";
-import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
+import { diallerFor } from "../../../src/backends/postgres/connection/target.ts";
 import { issueCertificate } from "../../../src/shared/node/certificates.ts";
+import { postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
 import { fromNpm } from "../../support/install.ts";
 import { freePorts } from "../../support/ports.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

@@ -1,6 +1,6 @@
 /** Fills a store with copies of real tasks, and lists the queries whose cost must not depend on their number. */
 import assert from "node:assert/strict";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { until } from "./clients.ts";
 
 export const PATIENT = { timeoutMs: 60_000, connectTimeoutMs: 60_000, sessionTtlMs: 120_000 };

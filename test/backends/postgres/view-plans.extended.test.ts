@@ -1,8 +1,8 @@
 /** Counts the buffers that queries of the views read, at two numbers of tasks. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
-import { migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
+import { migrationScript } from "../../../src/backends/postgres/sql/script.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { buffersOf, copyTasks, explain, LOOKUPS, loadSample, recordSample } from "./view-plans-support.ts";

@@ -1,11 +1,11 @@
 /** The migration from version 3 of the schema, which replaces the views. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
-import { SCHEMA_VERSION } from "../../../src/client/backends/postgres/sql/migrations.ts";
-import { schemaNamed } from "../../../src/client/backends/postgres/sql/schema.ts";
-import { migrationScript } from "../../../src/client/backends/postgres/sql/script.ts";
-import { findTaskIndex } from "../../../src/client/backends/postgres/sql/views/task-index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
+import { SCHEMA_VERSION } from "../../../src/backends/postgres/sql/migrations.ts";
+import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
+import { migrationScript } from "../../../src/backends/postgres/sql/script.ts";
+import { findTaskIndex } from "../../../src/backends/postgres/sql/views/task-index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { releasedSql } from "../../support/released-schema.ts";

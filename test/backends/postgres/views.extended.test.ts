@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import pg from "pg";
 import { structured } from "../../../src/client/codec/index.ts";
-import { STATE_OF } from "../../../src/client/work/tasks/format/stage.ts";
+import { STATE_OF } from "../../../src/work/tasks/format/stage.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { until } from "./clients.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { NonRetryableError } from "../../../src/client/work/handlers/non-retryable.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
+import { NonRetryableError } from "../../../src/work/handlers/non-retryable.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { openSchema, until, WAIT } from "./inbox-fixture.ts";

@@ -79,7 +79,7 @@ test("senders and idle consumers leave a node that is cut off", { skip }, async 
 test("no confirmed message is lost while each of three nodes is killed", { skip }, async (t) => {
   const report = await soak({
     kind: "queue",
-    module: new URL("../../../src/client/backends/rabbitmq/index.ts", import.meta.url),
+    module: new URL("../../../src/backends/rabbitmq/index.ts", import.meta.url),
     url: url(),
     options: { connectTimeoutMs: 60_000 },
     faults: nodes.flatMap((node) => [() => node.kill(), () => node.start()]),

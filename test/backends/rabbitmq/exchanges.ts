@@ -3,7 +3,7 @@ import { mkdtempDisposable } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { json, relay } from "../../../src/client/backends/rabbitmq/index.ts";
+import { json, relay } from "../../../src/backends/rabbitmq/index.ts";
 import { start } from "../../../src/index.ts";
 import { nativeChannel, next, open, PASSWORD, type Setup } from "./setup.ts";
 

@@ -1,7 +1,7 @@
 /** Queues and messages that other programs own. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { asHeaders, encodedPropertiesOf, exposeEncodedProperties } from "../../../src/client/backends/rabbitmq/wire.ts";
+import { asHeaders, encodedPropertiesOf, exposeEncodedProperties } from "../../../src/backends/rabbitmq/wire.ts";
 import { hasLength, nativeChannel, next, open, PASSWORD, type Setup, until, watchWarnings } from "./setup.ts";
 
 const WORKER = { username: "worker", password: PASSWORD };

@@ -3,7 +3,7 @@ import { execFile } from "node:child_process";
 import { join } from "node:path";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { json } from "../../../src/client/backends/rabbitmq/index.ts";
+import { json } from "../../../src/backends/rabbitmq/index.ts";
 import { fromPip } from "../../support/install.ts";
 import { missing } from "../../support/programs.ts";
 import { hasLength, next, open, type Setup } from "./setup.ts";

@@ -40,7 +40,7 @@ describe("quorate/rabbitmq", { skip: missing(RABBITMQ) }, () => {
 
   queueConformance({
     name: "RabbitMQ",
-    module: new URL("../../../src/client/backends/rabbitmq/index.ts", import.meta.url),
+    module: new URL("../../../src/backends/rabbitmq/index.ts", import.meta.url),
     policy: { shortSilence: { heartbeatMs: 1_000 } },
     start: async () => ({
       port: setup.server.port,

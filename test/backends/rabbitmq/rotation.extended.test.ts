@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { inspect } from "node:util";
-import type { RabbitMqClient } from "../../../src/client/backends/rabbitmq/index.ts";
+import type { RabbitMqClient } from "../../../src/backends/rabbitmq/index.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { missing } from "../../support/programs.ts";
 import { underTraffic } from "../messages/traffic.ts";

@@ -11,7 +11,7 @@ import {
   type MessageQueue,
   type RabbitMqClient,
   type RabbitMqOptions,
-} from "../../../src/client/backends/rabbitmq/index.ts";
+} from "../../../src/backends/rabbitmq/index.ts";
 import { CertificateAuthority } from "../../cli/certificates.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/ports.ts";

@@ -16,7 +16,7 @@ describe("RabbitMQ", { skip: missing(RABBITMQ) }, () => {
 
   messageSmokeTests("queue", {
     name: "RabbitMQ",
-    module: new URL("../../../src/client/backends/rabbitmq/index.ts", import.meta.url),
+    module: new URL("../../../src/backends/rabbitmq/index.ts", import.meta.url),
     start: async () => ({
       port: server.port,
       address: (port) => ({ url: `amqp://127.0.0.1:${port}`, options: LONG_TIMEOUTS }),

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readdirSync, readFileSync } from "node:fs";
 import { describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { missing } from "../../support/programs.ts";
 import { PATIENT } from "./probes.ts";
 import { REDIS, RedisServer } from "./server.ts";
@@ -11,7 +11,7 @@ import { useEveryPrimitive } from "./use-every-primitive.ts";
 
 const PAGE = readFileSync(new URL("../../../docs/backends/redis.md", import.meta.url), "utf8");
 const CREATE_USER = /^ACL SETUSER app .*/m.exec(PAGE)?.[0].split(" ") ?? [];
-const SCRIPTS = new URL("../../../src/client/backends/redis/scripts/", import.meta.url);
+const SCRIPTS = new URL("../../../src/backends/redis/scripts/", import.meta.url);
 /** The session TTL is long enough that a waiter that is neither notified nor polling fails with the `LIMIT` timeout. */
 const OPTIONS = { ...PATIENT, username: "app", password: "secret", sessionTtlMs: 600_000 };
 const LIMIT = { timeoutMs: 60_000 };

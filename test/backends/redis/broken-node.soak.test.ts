@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { Redis } from "ioredis";
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { missing } from "../../support/programs.ts";
 import { assertClientsContinue } from "../conformance/broken-node.ts";
 import { INCREMENT, open, PATIENT, set, until } from "./probes.ts";

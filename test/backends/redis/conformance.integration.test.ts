@@ -5,7 +5,7 @@ import { REDIS, RedisServer } from "./server.ts";
 conformance({
   name: "Redis",
   skip: missing(REDIS),
-  module: new URL("../../../src/client/backends/redis/index.ts", import.meta.url),
+  module: new URL("../../../src/backends/redis/index.ts", import.meta.url),
   shortTtlMs: 3_000,
   start: async () => {
     const server = await RedisServer.start({ password: "right-secret" });

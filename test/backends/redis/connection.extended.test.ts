@@ -8,7 +8,7 @@ import { describe, type TestContext, test } from "node:test";
 import { inspect, promisify } from "node:util";
 import { createClient, RESP_TYPES } from "@redis/client";
 import { Redis } from "ioredis";
-import type { RedisTarget } from "../../../src/client/backends/redis/connection/options.ts";
+import type { RedisTarget } from "../../../src/backends/redis/connection/options.ts";
 import { CertificateAuthority } from "../../cli/certificates.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort } from "../../support/ports.ts";
@@ -129,7 +129,7 @@ describe("a Redis connection", { skip: missing(REDIS), concurrency: 4 }, () => {
       import { registerHooks } from "node:module";
       import { Redis } from "ioredis";
       registerHooks({ resolve: (name, context, next) => next(name.replace("@redis/client", "./absent"), context) });
-      const { connect } = await import("../../../src/client/backends/redis/index.ts");
+      const { connect } = await import("../../../src/backends/redis/index.ts");
       const q = await connect(new Redis(process.argv[1], { lazyConnect: true }), { connectTimeoutMs: 60000 });
       await q.counter("count").add(7, { timeoutMs: 60000 }).then(String).then(console.log);`;
     const args = ["--input-type=module", "--eval", program, server.url];

@@ -4,18 +4,18 @@ import { hostname } from "node:os";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { Redis } from "ioredis";
-import type { Script } from "../../../src/client/backends/redis/connection/connection.ts";
-import { openConnection } from "../../../src/client/backends/redis/connection/open.ts";
-import { connect, type RedisClient } from "../../../src/client/backends/redis/index.ts";
-import { lockKeys } from "../../../src/client/backends/redis/keys.ts";
-import { ADD, ADMIT } from "../../../src/client/backends/redis/scripts/counter.ts";
-import { ACQUIRE_LOCK, RELEASE_LOCK, RENEW_LOCK } from "../../../src/client/backends/redis/scripts/lock.ts";
+import type { Script } from "../../../src/backends/redis/connection/connection.ts";
+import { openConnection } from "../../../src/backends/redis/connection/open.ts";
+import { connect, type RedisClient } from "../../../src/backends/redis/index.ts";
+import { lockKeys } from "../../../src/backends/redis/keys.ts";
+import { ADD, ADMIT } from "../../../src/backends/redis/scripts/counter.ts";
+import { ACQUIRE_LOCK, RELEASE_LOCK, RENEW_LOCK } from "../../../src/backends/redis/scripts/lock.ts";
 import {
   ACQUIRE_PERMITS,
   PROCLAIM,
   RELEASE_PERMITS,
   RENEW_PERMITS,
-} from "../../../src/client/backends/redis/scripts/semaphore.ts";
+} from "../../../src/backends/redis/scripts/semaphore.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { until } from "./probes.ts";

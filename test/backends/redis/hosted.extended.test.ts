@@ -4,7 +4,7 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, type TestContext, test } from "node:test";
 import { createClient } from "@redis/client";
-import { connect, type RedisClient } from "../../../src/client/backends/redis/index.ts";
+import { connect, type RedisClient } from "../../../src/backends/redis/index.ts";
 import { CertificateAuthority } from "../../cli/certificates.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
@@ -188,7 +188,7 @@ describe("Redis as it is deployed", { skip: missing(REDIS), concurrency: true, t
       const require = createRequire(directory + "/");
       const peer = require.resolve("@redis/client");
       registerHooks({ resolve: (name, context, next) => next(name === "@redis/client" ? peer : name, context) });
-      const { connect } = await import(${JSON.stringify(import.meta.resolve("../../../src/client/backends/redis/index.ts"))});
+      const { connect } = await import(${JSON.stringify(import.meta.resolve("../../../src/backends/redis/index.ts"))});
       const { useEveryPrimitive } = await import(${JSON.stringify(import.meta.resolve("./use-every-primitive.ts"))});
       const options = { connectTimeoutMs: 60000, checkSettings: false };
       const targets = [

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { Redis } from "ioredis";
-import { lockKeys } from "../../../src/client/backends/redis/keys.ts";
-import { ACQUIRE_LOCK, RELEASE_LOCK } from "../../../src/client/backends/redis/scripts/lock.ts";
+import { lockKeys } from "../../../src/backends/redis/keys.ts";
+import { ACQUIRE_LOCK, RELEASE_LOCK } from "../../../src/backends/redis/scripts/lock.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { DURABLE, REDIS, RedisServer } from "./server.ts";

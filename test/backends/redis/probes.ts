@@ -6,9 +6,9 @@ import {
   type Reply,
   type Script,
   script,
-} from "../../../src/client/backends/redis/connection/connection.ts";
-import { openConnection } from "../../../src/client/backends/redis/connection/open.ts";
-import type { RedisOptions, RedisTarget } from "../../../src/client/backends/redis/connection/options.ts";
+} from "../../../src/backends/redis/connection/connection.ts";
+import { openConnection } from "../../../src/backends/redis/connection/open.ts";
+import type { RedisOptions, RedisTarget } from "../../../src/backends/redis/connection/options.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const SET = script("for _, key in ipairs(KEYS) do redis.call('SET', key, ARGV[1]) end return {ARGV[1], #KEYS}");

@@ -1,7 +1,7 @@
 /** A renewal must notice that Redis has lost a hold, as it can in a failover, although the connection is intact. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { acquire, assertIncreasing, assertTaken, type Exclusive, LIMIT } from "../conformance/steps.ts";

@@ -1,5 +1,5 @@
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { assertTraceEnds } from "../../integrations/telemetry/request-trace.ts";
 import { missing } from "../../support/programs.ts";
 import { REDIS, RedisServer } from "./server.ts";

@@ -23,7 +23,7 @@ test("8 processes contend for locks while a Redis Cluster gains a node and resha
     }
   };
   const { acquisitions } = await contend({
-    module: new URL("../../../src/client/backends/redis/index.ts", import.meta.url),
+    module: new URL("../../../src/backends/redis/index.ts", import.meta.url),
     url: cluster.url,
     options: { sessionTtlMs: 30_000 },
     names: NAMES,

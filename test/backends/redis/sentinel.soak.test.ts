@@ -1,7 +1,7 @@
 /** Verifies the table in docs/backends/overview.md: only replicated locks survive a Redis failover. */
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { missing } from "../../support/programs.ts";
 import { PATIENT, until } from "./probes.ts";
 import { REDIS } from "./server.ts";

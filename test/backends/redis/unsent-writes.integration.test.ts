@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/redis/index.ts";
+import { connect } from "../../../src/backends/redis/index.ts";
 import { givesUp, PATIENT } from "../../jobs/unsent-writes.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { missing } from "../../support/programs.ts";

@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import type { HeldLock, RedisClient } from "../../../src/client/backends/redis/index.ts";
+import type { HeldLock, RedisClient } from "../../../src/backends/redis/index.ts";
 
 const LIMIT = { timeoutMs: 60_000 };
 

@@ -14,8 +14,8 @@ import {
   ListMultipartUploadsCommand,
   S3Client,
 } from "@aws-sdk/client-s3";
-import { type FileStorage, type S3Options, s3 } from "../../../src/client/backends/files/index.ts";
-import { partBytes } from "../../../src/client/backends/files/s3/upload.ts";
+import { type FileStorage, type S3Options, s3 } from "../../../src/backends/files/index.ts";
+import { partBytes } from "../../../src/backends/files/s3/upload.ts";
 import { CertificateAuthority } from "../../cli/certificates.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { fromNpm } from "../../support/install.ts";
@@ -210,7 +210,7 @@ describe("S3", { skip: missing(MINIO) }, () => {
     const proxy = await httpProxy(t, server.port);
     proxy.intercept = ({ url }, response) => url.includes("refused") && Boolean(response.writeHead(404).end("<html>"));
     const program = `
-      const { s3 } = await import("${import.meta.resolve("../../../src/client/backends/files/index.ts")}");
+      const { s3 } = await import("${import.meta.resolve("../../../src/backends/files/index.ts")}");
       const storage = s3(${JSON.stringify({ ...optionsOf("oldest"), endpoint: proxy.url })});
       const read = (name) => Array.fromAsync(storage.read(name, { start: 1 })).then((all) => Buffer.concat(all).length, (error) => error.code);
       for (const size of [2, ${9 * MIB}]) await storage.write("f/" + size, [Buffer.alloc(size)]);

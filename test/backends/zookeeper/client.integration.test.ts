@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import zookeeper from "node-zookeeper-client";
-import { connect, type ZooKeeperClient } from "../../../src/client/backends/zookeeper/index.ts";
+import { connect, type ZooKeeperClient } from "../../../src/backends/zookeeper/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePort } from "../../support/ports.ts";

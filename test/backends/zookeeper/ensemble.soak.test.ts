@@ -3,8 +3,8 @@ import { once } from "node:events";
 import { type AddressInfo, createConnection, createServer } from "node:net";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { connect } from "../../../src/client/backends/zookeeper/index.ts";
-import { Status } from "../../../src/client/backends/zookeeper/protocol.ts";
+import { connect } from "../../../src/backends/zookeeper/index.ts";
+import { Status } from "../../../src/backends/zookeeper/protocol.ts";
 import { eventually, within } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { missing } from "../../support/programs.ts";
@@ -41,7 +41,7 @@ describe("a ZooKeeper ensemble of three", { skip: missing(ZOOKEEPER) }, () => {
     };
     const restart = (): Promise<void> => leader.start();
     const { acquisitions } = await contend({
-      module: new URL("../../../src/client/backends/zookeeper/index.ts", import.meta.url),
+      module: new URL("../../../src/backends/zookeeper/index.ts", import.meta.url),
       url: urlOf(servers),
       faults: [kill, restart, kill, restart, kill, restart],
     });

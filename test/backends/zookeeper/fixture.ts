@@ -1,4 +1,4 @@
-import { connect, type ZooKeeperDialect } from "../../../src/client/backends/zookeeper/index.ts";
+import { connect, type ZooKeeperDialect } from "../../../src/backends/zookeeper/index.ts";
 import { missing } from "../../support/programs.ts";
 import type { BackendFixture } from "../conformance/fixture.ts";
 import { ZOOKEEPER, ZooKeeperServer } from "./server.ts";
@@ -13,7 +13,7 @@ export function zooKeeperFixture(dialect: ZooKeeperDialect): BackendFixture {
   return {
     name: `ZooKeeper (${dialect})`,
     skip: missing(ZOOKEEPER),
-    module: new URL("../../../src/client/backends/zookeeper/index.ts", import.meta.url),
+    module: new URL("../../../src/backends/zookeeper/index.ts", import.meta.url),
     shortTtlMs: 4_000,
     async start() {
       const server = await ZooKeeperServer.standalone();

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import type zookeeper from "node-zookeeper-client";
-import { connect } from "../../../src/client/backends/zookeeper/index.ts";
+import { connect } from "../../../src/backends/zookeeper/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { acquire, EXCLUSIVE, LIMIT } from "../conformance/steps.ts";

@@ -9,7 +9,7 @@ import {
   connect,
   type HeldLock,
   type ZooKeeperClient,
-} from "../../../src/client/backends/zookeeper/index.ts";
+} from "../../../src/backends/zookeeper/index.ts";
 import { missing } from "../../support/programs.ts";
 import type { Client } from "../conformance/fixture.ts";
 import { LIMIT, roundTrips } from "../conformance/steps.ts";

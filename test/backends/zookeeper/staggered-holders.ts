@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { randomUUID } from "node:crypto";
 import { setTimeout as delay } from "node:timers/promises";
-import { connect } from "../../../src/client/backends/zookeeper/index.ts";
+import { connect } from "../../../src/backends/zookeeper/index.ts";
 import { LIMIT } from "../conformance/steps.ts";
 import { LONG_TIMEOUTS } from "./server.ts";
 

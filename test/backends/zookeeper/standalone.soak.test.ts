@@ -4,7 +4,7 @@ import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
 import { promisify } from "node:util";
 import zookeeper from "node-zookeeper-client";
-import { connect } from "../../../src/client/backends/zookeeper/index.ts";
+import { connect } from "../../../src/backends/zookeeper/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { assertIncreasing, LIMIT } from "../conformance/steps.ts";

@@ -8,7 +8,7 @@ import { tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { pipeline } from "node:stream";
 import { test } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { prefixEnd, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { OLD, oldCodec } from "../../data/encryption/sample-keys.ts";
 import { startDashboard } from "../../integrations/dashboard/fixture.ts";

@@ -1,8 +1,8 @@
 /** Each stage of encryption reads what its neighbours have sent through a broker. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as kafka from "../../../src/client/backends/kafka/index.ts";
-import * as rabbitmq from "../../../src/client/backends/rabbitmq/index.ts";
+import * as kafka from "../../../src/backends/kafka/index.ts";
+import * as rabbitmq from "../../../src/backends/rabbitmq/index.ts";
 import { text } from "../../../src/client/kv/codec.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
 import { KAFKA, KafkaServer, KCAT } from "../../backends/kafka/server.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as kafka from "../../../src/client/backends/kafka/index.ts";
-import * as rabbitmq from "../../../src/client/backends/rabbitmq/index.ts";
+import * as kafka from "../../../src/backends/kafka/index.ts";
+import * as rabbitmq from "../../../src/backends/rabbitmq/index.ts";
 import { KAFKA, KafkaServer } from "../../backends/kafka/server.ts";
 import { RABBITMQ, RabbitServer } from "../../backends/rabbitmq/server.ts";
 import { eventually } from "../../support/eventually.ts";

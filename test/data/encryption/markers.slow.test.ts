@@ -5,10 +5,10 @@ import * as fc from "fast-check";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { text } from "../../../src/client/kv/codec.ts";
-import { readable } from "../../../src/client/work/tasks/readable.ts";
-import { TaskCodec } from "../../../src/client/work/tasks/store/task-codec.ts";
 import { saga } from "../../../src/core.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
+import { readable } from "../../../src/work/tasks/readable.ts";
+import { TaskCodec } from "../../../src/work/tasks/store/task-codec.ts";
 import { addClient } from "../../jobs/program.ts";
 import { CIPHERTEXT, CODEC, ENVELOPE, KEYS, SECRET, TEXTS } from "./lookalikes.ts";
 

@@ -5,7 +5,7 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import * as postgres from "../../../src/client/backends/postgres/index.ts";
+import * as postgres from "../../../src/backends/postgres/index.ts";
 import { keyUsage } from "../../../src/encryption/index.ts";
 import { connect, start } from "../../../src/index.ts";
 import { quorate } from "../../cli/command.ts";

@@ -1,7 +1,7 @@
 /** Tests the report on every kind of stored value, on PostgreSQL's inbox, and through the CLI. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import * as postgres from "../../../src/client/backends/postgres/index.ts";
+import * as postgres from "../../../src/backends/postgres/index.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import { encryptionReport } from "../../../src/encryption/index.ts";
 import { quorate } from "../../cli/command.ts";

@@ -7,7 +7,7 @@ import { cpSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { connect as connectPostgres } from "../../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { connect, start } from "../../../src/index.ts";
 import { replica } from "../../../src/replica/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";

@@ -1,5 +1,5 @@
 /** A shop's process: an embedded site that links to a PostgreSQL hub, and performs the calls that its parent sends. */
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { start } from "../../../src/index.ts";
 import { replica } from "../../../src/replica/index.ts";
 

@@ -1,6 +1,6 @@
 /** The workers of `actions.browser.test.ts`. As a program, it runs them on the PostgreSQL URL in its argument. */
 import { randomUUID } from "node:crypto";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import type { Quorate } from "../../../src/index.ts";
 
 export const PATIENT = { connectTimeoutMs: 60_000, timeoutMs: 60_000, sessionTtlMs: 600_000 };

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import type { Locator, Page } from "playwright-core";
 import { z } from "zod";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { serveDashboard } from "../../../src/dashboard/server.ts";
 import { type Quorate, saga, start } from "../../../src/index.ts";
 import { RunningCommand } from "../../cli/command.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { auditKeyAt } from "../../../src/client/transactions/coordinator/records.ts";
+import { auditKeyAt } from "../../../src/transactions/coordinator/records.ts";
 import { missing } from "../../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { startDashboard } from "./fixture.ts";

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { operationTimeout, outcomeUnknown, requestAborted } from "../../../src/client/context/errors.ts";
-import { errorFromResponse } from "../../../src/client/transactions/http/wire.ts";
 import { createDashboard } from "../../../src/dashboard/index.ts";
 import { getOverview } from "../../../src/dashboard/routes/overview.ts";
 import { listTransactions } from "../../../src/dashboard/routes/transactions.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import { errorFromResponse } from "../../../src/transactions/http/wire.ts";
 import { addClient } from "../../jobs/program.ts";
 
 const noop = async () => undefined;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { serveDashboard } from "../../../src/dashboard/server.ts";
 import { refused, saga } from "../../../src/index.ts";
 import { quorate, RunningCommand } from "../../cli/command.ts";

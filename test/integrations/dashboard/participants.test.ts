@@ -1,13 +1,13 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { auditKeyAt } from "../../../src/client/transactions/coordinator/records.ts";
-import { conflict } from "../../../src/client/transactions/errors.ts";
-import { unavailable } from "../../../src/client/transactions/http/errors.ts";
 import { getOverview } from "../../../src/dashboard/routes/overview.ts";
 import { listServices } from "../../../src/dashboard/routes/services.ts";
 import { listTransactions } from "../../../src/dashboard/routes/transactions.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import { auditKeyAt } from "../../../src/transactions/coordinator/records.ts";
+import { conflict } from "../../../src/transactions/errors.ts";
+import { unavailable } from "../../../src/transactions/http/errors.ts";
 import { addClient, countKeysRead } from "../../jobs/program.ts";
 
 const noop = async () => undefined;

@@ -5,12 +5,7 @@
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
 import { SpanStatusCode, trace } from "@opentelemetry/api";
-import type {
-  MessageProcessor,
-  MessageQueue,
-  MessageTopic,
-  QueueMessage,
-} from "../../../src/client/work/api/interfaces.ts";
+import type { MessageProcessor, MessageQueue, MessageTopic, QueueMessage } from "../../../src/work/api/interfaces.ts";
 import { assertChildren, registerSdk, type Sdk } from "./sdk.ts";
 
 type Message = Pick<QueueMessage<string>, "value" | "attempt" | "headers">;

@@ -73,7 +73,7 @@ const jobs = {
     throw Object.assign(error, { name: "HttpError", code: 429, body: { a: [1] }, request: new URL("a:secret"), error });
   },
   async final() {
-    const { NonRetryableError } = await import("../../../src/client/work/handlers/non-retryable.ts");
+    const { NonRetryableError } = await import("../../../src/work/handlers/non-retryable.ts");
     throw new NonRetryableError("never again");
   },
   async snooze({ value }, task) {

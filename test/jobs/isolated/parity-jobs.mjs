@@ -1,7 +1,7 @@
 // The handler that parity.extended.test.ts runs in the worker and in a child.
 import { snooze } from "../../../src/client/context/snooze.ts";
 import { UnavailableError, unavailable } from "../../../src/client/context/unavailable.ts";
-import { NonRetryableError } from "../../../src/client/work/handlers/non-retryable.ts";
+import { NonRetryableError } from "../../../src/work/handlers/non-retryable.ts";
 
 function raise(error) {
   throw error;

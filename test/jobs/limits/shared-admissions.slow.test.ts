@@ -5,7 +5,7 @@ import { MemoryWorld } from "../../../src/client/connection/testing/memory-world
 import { OperationContext } from "../../../src/client/context/operation-context.ts";
 import { comparison, prefixEnd, putOp } from "../../../src/client/kv/requests.ts";
 import { outcomeUnknown } from "../../../src/client/session/errors.ts";
-import { commitShared } from "../../../src/client/work/storage/shared-commits.ts";
+import { commitShared } from "../../../src/work/storage/shared-commits.ts";
 import { addClient, type TestClient } from "../program.ts";
 
 const range = (length: number) => Array.from({ length }, (_, n) => n);

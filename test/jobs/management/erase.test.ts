@@ -1,7 +1,7 @@
 /** `q.tasks.erase`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { AllTypes } from "../../../src/client/work/tasks/all-types.ts";
+import { AllTypes } from "../../../src/work/tasks/all-types.ts";
 import { HOUR, labelled } from "./labels-support.ts";
 
 const ann = { customer: "ann" };

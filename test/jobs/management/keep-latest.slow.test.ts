@@ -16,7 +16,7 @@ async function setUp(keepLatest) {
   });
   worker.on("failed", () => undefined);
   // The worker loads it in real time.
-  await import("../../../src/client/work/tasks/worker/services/trimmer.ts");
+  await import("../../../src/work/tasks/worker/services/trimmer.ts");
   const run = (promise) => world.runUntil(promise);
   const idsAfter = async (ms) => {
     await world.advance(ms);

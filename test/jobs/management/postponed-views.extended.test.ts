@@ -1,8 +1,8 @@
 /** The CLI, the dashboard and the HTTP API say why a task is postponed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changedPath } from "../../../src/client/work/tasks/format/errors.ts";
-import { attemptOf } from "../../../src/client/work/tasks/worker/attempt/handler-context.ts";
+import { changedPath } from "../../../src/work/tasks/format/errors.ts";
+import { attemptOf } from "../../../src/work/tasks/worker/attempt/handler-context.ts";
 import { quorate } from "../../cli/command.ts";
 import { startDashboard } from "../../integrations/dashboard/fixture.ts";
 import { serve, working } from "../../integrations/http/api-fixture.ts";

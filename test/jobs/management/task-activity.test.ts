@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { addOutcomes, decodeActivity, sumOf } from "../../../src/client/work/tasks/format/task/activity.ts";
+import { addOutcomes, decodeActivity, sumOf } from "../../../src/work/tasks/format/task/activity.ts";
 import { setUp } from "../../workflows/fixture.ts";
 import { storedUnder } from "../../workflows/store-faults.ts";
 import { addClient } from "../program.ts";

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { toTaskError } from "../../../src/client/work/tasks/format/task/task-error.ts";
 import { NonRetryableError, Quorate, type TaskPage, type TaskPageOptions } from "../../../src/core.ts";
+import { toTaskError } from "../../../src/work/tasks/format/task/task-error.ts";
 import { addClient, type TestClient } from "../program.ts";
 
 const DETAILS = { details: true } as const;

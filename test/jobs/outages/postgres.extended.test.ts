@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { clusterContext } from "../../../src/client/session/cluster-context.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { missingPostgres, startPostgres } from "../../support/postgres-service.ts";

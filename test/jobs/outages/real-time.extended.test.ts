@@ -8,7 +8,7 @@ import { createServer } from "node:http";
 import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
-import * as postgres from "../../../src/client/backends/postgres/index.ts";
+import * as postgres from "../../../src/backends/postgres/index.ts";
 import { httpHandler } from "../../../src/http/index.ts";
 import { connect, start, unavailable } from "../../../src/index.ts";
 import { isolated } from "../../../src/isolated/index.ts";

@@ -2,9 +2,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { nextTime } from "../../../src/client/work/schedules/calendar.ts";
-import { dueRun } from "../../../src/client/work/schedules/due-run.ts";
 import { snooze } from "../../../src/index.ts";
+import { nextTime } from "../../../src/work/schedules/calendar.ts";
+import { dueRun } from "../../../src/work/schedules/due-run.ts";
 import { assertInvalid, captureWarnings } from "../../manual/arguments/support.ts";
 
 const MIDNIGHT = Date.UTC(2027, 0, 4);

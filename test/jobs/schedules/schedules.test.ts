@@ -2,7 +2,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { nextTime } from "../../../src/client/work/schedules/calendar.ts";
+import { nextTime } from "../../../src/work/schedules/calendar.ts";
 
 const YEAR_MS = 31_536_000_000;
 

@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { readable } from "../../../src/client/work/tasks/readable.ts";
 import { Quorate, saga } from "../../../src/core.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
 import { taskApi } from "../../../src/http/index.ts";
+import { readable } from "../../../src/work/tasks/readable.ts";
 import { assertInvalid, captureWarnings } from "../../manual/arguments/support.ts";
 import { Box, classes, Money, Payment, Wrapper } from "./classes.ts";
 

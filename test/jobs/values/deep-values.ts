@@ -1,9 +1,9 @@
 /** Stores a value of the greatest depth, and reads it again. The argument names the kind of its levels. */
 import assert from "node:assert/strict";
-import { valueOf } from "../../../src/client/work/tasks/format/steps/step-format.ts";
-import { TaskCodec } from "../../../src/client/work/tasks/store/task-codec.ts";
 import { ClassRegistry } from "../../../src/shared/arguments/classes.ts";
 import { MAX_DEPTH } from "../../../src/shared/arguments/survey.ts";
+import { valueOf } from "../../../src/work/tasks/format/steps/step-format.ts";
+import { TaskCodec } from "../../../src/work/tasks/store/task-codec.ts";
 import { Box, classes, Payment } from "./classes.ts";
 
 /** How many levels each kind takes, and how it wraps a part. */

@@ -4,11 +4,11 @@ import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { Decimal } from "decimal.js";
 import { structured } from "../../../src/client/codec/index.ts";
-import { valueOf } from "../../../src/client/work/tasks/format/steps/step-format.ts";
-import { readable } from "../../../src/client/work/tasks/readable.ts";
-import { TaskCodec } from "../../../src/client/work/tasks/store/task-codec.ts";
 import { replicate, restore } from "../../../src/isolated/replicas.ts";
 import { ClassRegistry } from "../../../src/shared/arguments/classes.ts";
+import { valueOf } from "../../../src/work/tasks/format/steps/step-format.ts";
+import { readable } from "../../../src/work/tasks/readable.ts";
+import { TaskCodec } from "../../../src/work/tasks/store/task-codec.ts";
 
 function storing(classes = {}, given?) {
   const codec = new TaskCodec("t", given, new Map(), new ClassRegistry().add(classes));

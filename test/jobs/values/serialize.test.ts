@@ -11,11 +11,11 @@ import pg from "pg";
 import { z } from "zod";
 import { structured } from "../../../src/client/codec/index.ts";
 import { json } from "../../../src/client/kv/codec.ts";
-import { valueOf } from "../../../src/client/work/tasks/format/steps/step-format.ts";
-import { TaskCodec } from "../../../src/client/work/tasks/store/task-codec.ts";
 import { ClassRegistry } from "../../../src/shared/arguments/classes.ts";
 import { MAX_DEPTH, survey } from "../../../src/shared/arguments/survey.ts";
 import { byteStringOfText } from "../../../src/shared/wire/byte-string.ts";
+import { valueOf } from "../../../src/work/tasks/format/steps/step-format.ts";
+import { TaskCodec } from "../../../src/work/tasks/store/task-codec.ts";
 import { Box, classes, Money, Payment, Wrapper } from "./classes.ts";
 import { jsonValues, typedValues, valuesWithGetters } from "./generated.ts";
 

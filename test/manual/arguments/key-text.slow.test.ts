@@ -37,7 +37,7 @@ const SCHEMES = {
 
 for (const [backend, scheme] of Object.entries(SCHEMES)) {
   test(`${backend} shows no key that is given as its URL, its options or an option`, async () => {
-    const entry = await import(`../../../src/client/backends/${backend}/index.ts`);
+    const entry = await import(`../../../src/backends/${backend}/index.ts`);
     const own = url.replace("http", scheme);
     await assertHidden((text) => entry.connect(text));
     await assertHidden((text) => entry.connect(own, text));

@@ -4,9 +4,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
 import { parseJson } from "../../../src/client/kv/codec.ts";
-import { decodeBody } from "../../../src/client/transactions/http/wire.ts";
 import { parseJsonExactly } from "../../../src/shared/arguments/exact-json.ts";
 import { parseExact } from "../../../src/shared/arguments/json.ts";
+import { decodeBody } from "../../../src/transactions/http/wire.ts";
 
 const ENTRANCES = [
   parseExact,

@@ -8,7 +8,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join as joinPath } from "node:path";
 import { after, test } from "node:test";
-import { connect as connectPostgres } from "../../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as api from "../../../src/index.ts";
 import { memberOptions } from "../../../src/server/member/thread/options.ts";

@@ -6,8 +6,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { decodeBody, resultOfCall } from "../../../src/client/transactions/http/wire.ts";
 import { saga, storeBarrier, tcc } from "../../../src/core.ts";
+import { decodeBody, resultOfCall } from "../../../src/transactions/http/wire.ts";
 import { addClient } from "../../jobs/program.ts";
 import { captureWarnings } from "./support.ts";
 

@@ -1,6 +1,6 @@
 /** Type tests of the option `messages`. `npm run types` checks this file; it is never run. */
 import { z } from "zod";
-import type { InTransaction } from "../../../src/client/backends/postgres/index.ts";
+import type { InTransaction } from "../../../src/backends/postgres/index.ts";
 import type {
   ChildHandle,
   ChildTaskType,

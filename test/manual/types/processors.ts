@@ -1,6 +1,6 @@
 /** Compiles only if the processor of every backend has `on` and `off` without an optional call. */
-import type { KafkaConnection } from "../../../src/client/backends/kafka/index.ts";
-import type { RabbitMqClient } from "../../../src/client/backends/rabbitmq/index.ts";
+import type { KafkaConnection } from "../../../src/backends/kafka/index.ts";
+import type { RabbitMqClient } from "../../../src/backends/rabbitmq/index.ts";
 import type { MessageFailed, Quorate } from "../../../src/index.ts";
 
 export function listen(q: Quorate, rabbit: RabbitMqClient, kafka: KafkaConnection): void {

@@ -1,11 +1,11 @@
 /** Checks that a reason, log line or error cannot be stored without the task type's cipher. */
 
-import type { ChildOutcome, Step } from "../../../src/client/work/tasks/format/steps/step-format.ts";
-import type { LogPages } from "../../../src/client/work/tasks/format/task/log-format.ts";
-import type { FinishedRecord, History, OpenRecord } from "../../../src/client/work/tasks/format/task/record.ts";
-import { failureOf } from "../../../src/client/work/tasks/run/errors/error-copy.ts";
-import type { TaskCipher } from "../../../src/client/work/tasks/store/task-cipher.ts";
 import type { AttemptFailure, TaskError, TaskLogLine, TaskPostponement } from "../../../src/index.ts";
+import type { ChildOutcome, Step } from "../../../src/work/tasks/format/steps/step-format.ts";
+import type { LogPages } from "../../../src/work/tasks/format/task/log-format.ts";
+import type { FinishedRecord, History, OpenRecord } from "../../../src/work/tasks/format/task/record.ts";
+import { failureOf } from "../../../src/work/tasks/run/errors/error-copy.ts";
+import type { TaskCipher } from "../../../src/work/tasks/store/task-cipher.ts";
 
 declare const cipher: TaskCipher;
 declare const open: OpenRecord;

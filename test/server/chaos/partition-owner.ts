@@ -4,7 +4,7 @@
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import pg from "pg";
-import { connect as connectPostgres } from "../../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { connect } from "../../../src/index.ts";
 
 const [url, name, count] = process.argv.slice(2);

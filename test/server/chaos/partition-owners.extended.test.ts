@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { fork } from "node:child_process";
 import { once } from "node:events";
 import { test } from "node:test";
-import { connect as connectPostgres } from "../../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { connect } from "../../../src/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";

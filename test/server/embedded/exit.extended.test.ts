@@ -61,7 +61,7 @@ describe("a process with an embedded member", { timeout: 300_000 }, () => {
   });
 
   test("does not exit while close() waits for a participant that cannot commit", async () => {
-    const participants = import.meta.resolve("../../../src/client/transactions/testing/memory-participant.ts");
+    const participants = import.meta.resolve("../../../src/transactions/testing/memory-participant.ts");
     const outcome = await run(
       "in-doubt",
       `

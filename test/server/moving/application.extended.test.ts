@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect as connectPostgres } from "../../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { encrypted } from "../../../src/encryption/index.ts";
 import { connect, saga, start } from "../../../src/index.ts";
 import { replica } from "../../../src/replica/index.ts";

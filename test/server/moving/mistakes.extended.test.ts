@@ -3,7 +3,7 @@ import { existsSync, mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { connect as connectPostgres } from "../../../src/client/backends/postgres/index.ts";
+import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { connect, start } from "../../../src/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { sealPostgres } from "../../../src/cli/seal/index.ts";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { until } from "../../upgrades/scenarios/scenario.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
-import { directory } from "../../../src/client/backends/files/index.ts";
+import { directory } from "../../../src/backends/files/index.ts";
 import {
   type Kv,
   kvParticipant,

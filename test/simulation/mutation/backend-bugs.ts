@@ -70,7 +70,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "postgres-guard-accepts-lost-lock",
     patches: [
       {
-        file: "src/client/backends/postgres/guard.ts",
+        file: "src/backends/postgres/guard.ts",
         text: "if (found === CHECKED.lost) throw fenced(keys.description);",
         replacement: "",
       },
@@ -83,7 +83,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "redis-releases-lock-of-another-holder",
     patches: [
       {
-        file: "src/client/backends/redis/scripts/lock.ts",
+        file: "src/backends/redis/scripts/lock.ts",
         text: "if holds() and (redis.call('HGET'",
         replacement: "if holder and (redis.call('HGET'",
       },
@@ -96,7 +96,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "redis-renews-lock-of-another-holder",
     patches: [
       {
-        file: "src/client/backends/redis/scripts/lock.ts",
+        file: "src/backends/redis/scripts/lock.ts",
         text: "return holds() and redis.call(",
         replacement: "return holder and redis.call(",
       },
@@ -109,7 +109,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "zookeeper-writer-ignores-readers",
     patches: [
       {
-        file: "src/client/backends/zookeeper/layout.ts",
+        file: "src/backends/zookeeper/layout.ts",
         text: 'a.role !== "read" || b.role !== "read"',
         replacement: 'a.role !== "read" && b.role !== "read"',
       },
@@ -121,7 +121,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
   {
     name: "consul-releases-lock-of-another-holder",
     patches: [
-      { file: "src/client/backends/consul/lock.ts", text: '{ Verb: "check-session", Key, Session },', replacement: "" },
+      { file: "src/backends/consul/lock.ts", text: '{ Verb: "check-session", Key, Session },', replacement: "" },
     ],
     testFile: "test/backends/consul/conformance.integration.test.ts",
     testName: /cannot release its successor's lock/,
@@ -131,7 +131,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "consul-lists-unhealthy-instance-as-up",
     patches: [
       {
-        file: "src/client/backends/consul/services/instances.ts",
+        file: "src/backends/consul/services/instances.ts",
         text: '=== 0 : Status !== "passing"',
         replacement: "=== 0 : false",
       },
@@ -144,7 +144,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "kubernetes-deletes-lease-of-another-holder",
     patches: [
       {
-        file: "src/client/backends/kubernetes/lease-resource.ts",
+        file: "src/backends/kubernetes/lease-resource.ts",
         text: "{ preconditions: { uid, resourceVersion } }",
         replacement: "{}",
       },
@@ -157,7 +157,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "kubernetes-renews-lost-lease",
     patches: [
       {
-        file: "src/client/backends/kubernetes/claim.ts",
+        file: "src/backends/kubernetes/claim.ts",
         text: "if (own === null) break;",
         replacement: "if (own === null) return true;",
       },
@@ -170,7 +170,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "rabbitmq-acknowledges-earlier-messages",
     patches: [
       {
-        file: "src/client/backends/rabbitmq/subscription.ts",
+        file: "src/backends/rabbitmq/subscription.ts",
         text: "ack(raw, index === prefixEnd)",
         replacement: "ack(raw, true)",
       },
@@ -183,7 +183,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "rabbitmq-sends-transient-messages",
     patches: [
       {
-        file: "src/client/backends/rabbitmq/properties.ts",
+        file: "src/backends/rabbitmq/properties.ts",
         text: "persistent: true, mandatory",
         replacement: "persistent: false, mandatory",
       },
@@ -196,7 +196,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "kafka-commits-past-unfinished-message",
     patches: [
       {
-        file: "src/client/backends/kafka/window.ts",
+        file: "src/backends/kafka/window.ts",
         text: "this.#oldest?.record.offset ?? this.reader.position",
         replacement: "this.reader.position",
       },
@@ -207,7 +207,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
   },
   {
     name: "kafka-waits-only-for-the-leader",
-    patches: [{ file: "src/client/backends/kafka/requests.ts", text: "ALL_ACKS = -1", replacement: "ALL_ACKS = 1" }],
+    patches: [{ file: "src/backends/kafka/requests.ts", text: "ALL_ACKS = -1", replacement: "ALL_ACKS = 1" }],
     testFile: "test/backends/kafka/smoke.integration.test.ts",
     testName: /all in-sync replicas/,
     error: /1 !== -1/,
@@ -240,9 +240,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
   },
   {
     name: "hdfs-does-not-sync-blocks",
-    patches: [
-      { file: "src/client/backends/files/hdfs/storage.ts", text: '"CREATE,SYNC_BLOCK"', replacement: '"CREATE"' },
-    ],
+    patches: [{ file: "src/backends/files/hdfs/storage.ts", text: '"CREATE,SYNC_BLOCK"', replacement: '"CREATE"' }],
     testFile: "test/backends/hdfs/smoke.integration.test.ts",
     testName: /sync its blocks to disk/,
     error: /did not match/,
@@ -251,7 +249,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "hdfs-lists-only-first-page",
     patches: [
       {
-        file: "src/client/backends/files/hdfs/storage.ts",
+        file: "src/backends/files/hdfs/storage.ts",
         text: "page.remainingEntries === 0",
         replacement: "page.remainingEntries >= 0",
       },
@@ -264,7 +262,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "s3-drops-last-part",
     patches: [
       {
-        file: "src/client/backends/files/s3/upload.ts",
+        file: "src/backends/files/s3/upload.ts",
         text: "if (this.#buffer !== undefined) this.#flush(this.#buffer);",
         replacement: "",
       },
@@ -277,7 +275,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "two-phase-recovery-aborts-decided-commit",
     patches: [
       {
-        file: "src/client/transactions/coordinator/recovery.ts",
+        file: "src/transactions/coordinator/recovery.ts",
         text: "participants.get(item)?.commit(name",
         replacement: "participants.get(item)?.abort(name",
       },
@@ -290,7 +288,7 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     name: "three-phase-recovery-ignores-pre-commit",
     patches: [
       {
-        file: "src/client/transactions/protocol/three-phase/run.ts",
+        file: "src/transactions/protocol/three-phase/run.ts",
         text: 'state === "preCommitted" ? "committed" : "aborted"',
         replacement: '"aborted"',
       },

@@ -11,7 +11,7 @@ export type Module =
  * The simulation that runs a mutant.
  * - `engine`: consensus engines alone (`src/server/consensus/testing`).
  * - `cluster`: whole members (`src/simulator/cluster`).
- * - `protocol`: commit protocols alone (`src/client/transactions/protocol/testing`). The first seeds are exhaustive
+ * - `protocol`: commit protocols alone (`src/transactions/protocol/testing`). The first seeds are exhaustive
  *   runs.
  */
 export type Level = "engine" | "cluster" | "protocol";

@@ -34,7 +34,7 @@ async function loadLevel(level: Level): Promise<Run> {
     };
   }
   if (level === "protocol") {
-    const { runProtocolSeed } = await import("../../../src/client/transactions/protocol/testing/run-seed.ts");
+    const { runProtocolSeed } = await import("../../../src/transactions/protocol/testing/run-seed.ts");
     return async ({ seed }) => {
       try {
         return runProtocolSeed(seed);

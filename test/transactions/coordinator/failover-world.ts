@@ -1,6 +1,6 @@
 /** Simulates a failover to a standby that has the prepare of a branch, but not its commit. */
 import assert from "node:assert/strict";
-import { encodeRecord } from "../../../src/client/transactions/protocol/three-phase/record.ts";
+import { encodeRecord } from "../../../src/transactions/protocol/three-phase/record.ts";
 import { type Process, ThreePhaseWorld } from "./three-phase-world.ts";
 
 /** Commits a transaction, and then another, so that the first one's decision is deleted. */

@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
-import type { CallFault, CallName } from "../../../src/client/transactions/testing/memory-participant.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import type { CallFault, CallName } from "../../../src/transactions/testing/memory-participant.ts";
 import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
 function outcomeOf(world: TransactionWorld, promise: Promise<unknown>): Promise<string> {

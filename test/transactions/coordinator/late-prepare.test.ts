@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { outcomeUnknown } from "../../../src/client/connection/testing/memory-faults.ts";
-import { BRANCHES } from "../../../src/client/transactions/store/layout.ts";
+import { BRANCHES } from "../../../src/transactions/store/layout.ts";
 import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 
 const ABORTED = { code: "TRANSACTION_ABORTED" };

@@ -5,8 +5,8 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { twoPhaseModel } from "../../../src/client/transactions/protocol/testing/two-phase-model.ts";
 import type { QuorateError } from "../../../src/errors.ts";
+import { twoPhaseModel } from "../../../src/transactions/protocol/testing/two-phase-model.ts";
 import { type Failure, ProtocolRun } from "./protocol-run.ts";
 import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";
 

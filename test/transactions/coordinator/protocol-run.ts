@@ -1,6 +1,6 @@
 /** Runs one transaction with two participants directly on a protocol's state machines, with one injected failure. */
-import type { Model, ModelVote } from "../../../src/client/transactions/protocol/testing/model.ts";
-import { coordinatorId, participantIds } from "../../../src/client/transactions/protocol/testing/model.ts";
+import type { Model, ModelVote } from "../../../src/transactions/protocol/testing/model.ts";
+import { coordinatorId, participantIds } from "../../../src/transactions/protocol/testing/model.ts";
 import {
   applyEvent,
   crashProcess,
@@ -10,7 +10,7 @@ import {
   type Process,
   startProcess,
   syncOldestWrite,
-} from "../../../src/client/transactions/protocol/testing/process.ts";
+} from "../../../src/transactions/protocol/testing/process.ts";
 
 /**
  * The failure to inject. `in` names a phase of the state machine. A process crashes on entering that phase, before it

@@ -6,11 +6,11 @@ import { restore } from "../../../src/cli/backup/restore.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
-import { CoordinatorId } from "../../../src/client/transactions/coordinator/coordinator-id.ts";
-import { MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import { Quorate } from "../../../src/core.ts";
 import { setCoordinatorLogAside } from "../../../src/server/member/coordinator-log.ts";
 import { clusterCommand } from "../../../src/server/state-machine/command.ts";
+import { CoordinatorId } from "../../../src/transactions/coordinator/coordinator-id.ts";
+import { MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 import { seeded } from "../../support/seeded.ts";
 import { placeOrder, TransactionWorld } from "./world.ts";
 

@@ -6,12 +6,12 @@ import { MemoryServer } from "../../../src/client/connection/testing/memory-serv
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { json } from "../../../src/client/kv/codec.ts";
 import { Kv } from "../../../src/client/kv/kv.ts";
-import { StoreParticipant, storeParticipant } from "../../../src/client/transactions/store/store-participant.ts";
 import type { QuorateError } from "../../../src/errors.ts";
 import type { TxnRequest } from "../../../src/shared/wire/kv.ts";
 import { ClockRate, VirtualClock } from "../../../src/simulator/virtual/clock.ts";
 import { VirtualProcess } from "../../../src/simulator/virtual/process.ts";
 import { streamFrom, VirtualRandom } from "../../../src/simulator/virtual/random.ts";
+import { StoreParticipant, storeParticipant } from "../../../src/transactions/store/store-participant.ts";
 import { TransactionWorld } from "./world.ts";
 
 /** Creates a coordinating store and a second store, `far`, with a factory for clients that use both. */

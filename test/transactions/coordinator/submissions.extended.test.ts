@@ -6,9 +6,9 @@ import { Quorate } from "../../../src/client/api/quorate.ts";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
-import { conflict } from "../../../src/client/transactions/errors.ts";
-import { storeParticipant } from "../../../src/client/transactions/store/store-participant.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import { conflict } from "../../../src/transactions/errors.ts";
+import { storeParticipant } from "../../../src/transactions/store/store-participant.ts";
 import { never } from "./three-phase-world.ts";
 import { TransactionWorld } from "./world.ts";
 

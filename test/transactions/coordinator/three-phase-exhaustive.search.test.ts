@@ -1,4 +1,4 @@
-import { soakBounds } from "../../../src/client/transactions/protocol/testing/three-phase/bounds.ts";
-import { checkExhaustively } from "../../../src/client/transactions/protocol/testing/three-phase/suite.ts";
+import { soakBounds } from "../../../src/transactions/protocol/testing/three-phase/bounds.ts";
+import { checkExhaustively } from "../../../src/transactions/protocol/testing/three-phase/suite.ts";
 
 checkExhaustively(soakBounds);

@@ -5,9 +5,9 @@
 import assert from "node:assert/strict";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import type { GlobalTransactionOptions } from "../../../src/client/transactions/options.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
-import { ThreePhaseRecovery } from "../../../src/client/transactions/three-phase/recovery.ts";
+import type { GlobalTransactionOptions } from "../../../src/transactions/options.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
+import { ThreePhaseRecovery } from "../../../src/transactions/three-phase/recovery.ts";
 
 export interface Process extends MemoryClient {
   readonly q: Quorate;

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { parseTransactionName, threePhaseName } from "../../../src/client/transactions/names.ts";
-import { RECORD_RETENTION_MS } from "../../../src/client/transactions/protocol/three-phase/record.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import type { QuorateError } from "../../../src/errors.ts";
+import { parseTransactionName, threePhaseName } from "../../../src/transactions/names.ts";
+import { RECORD_RETENTION_MS } from "../../../src/transactions/protocol/three-phase/record.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 import { hangAfterVoting, never, ThreePhaseWorld } from "./three-phase-world.ts";
 
 const COMMITTED = "committed committed committed";

@@ -2,8 +2,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import type { QuorateError } from "../../../src/errors.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 
 function setUp() {
   const world = new MemoryWorld();

@@ -7,8 +7,8 @@ import { Quorate } from "../../../src/client/api/quorate.ts";
 import type { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
-import type { GlobalTransactionOptions } from "../../../src/client/transactions/options.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
+import type { GlobalTransactionOptions } from "../../../src/transactions/options.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 
 /** A client process with its own connections to the store and the databases. */
 export interface ClientProcess extends MemoryClient {

@@ -1,8 +1,8 @@
 /** Nothing repeats a transaction that has lost a branch, also if the handler wraps its error. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { branchLost } from "../../../src/client/transactions/errors.ts";
 import { NonRetryableError } from "../../../src/core.ts";
+import { branchLost } from "../../../src/transactions/errors.ts";
 import { TransactionWorld } from "./world.ts";
 
 const wrap = (cause) => new Error("the payment failed", { cause: new Error("the transfer failed", { cause }) });

@@ -1,8 +1,8 @@
 /** Tests that a prepared branch is finished while every connection of the application's pool waits for its lock. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { mariadb } from "../../../src/client/transactions/databases/mariadb/mariadb.ts";
-import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
+import { mariadb } from "../../../src/transactions/databases/mariadb/mariadb.ts";
+import { postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
 import { MARIADB, MariadbServer, MYSQL } from "../../support/mariadb-server.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

@@ -4,8 +4,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, type TestContext, test } from "node:test";
 import { type Connection, createConnection, type Pool, type RowDataPacket } from "mysql2/promise";
-import { ownerLock } from "../../../src/client/transactions/databases/mariadb/owner-lock.ts";
 import { type MariadbPool, mariadb } from "../../../src/index.ts";
+import { ownerLock } from "../../../src/transactions/databases/mariadb/owner-lock.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { MARIADB, MariadbServer, MYSQL } from "../../support/mariadb-server.ts";

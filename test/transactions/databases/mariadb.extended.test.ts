@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, test } from "node:test";
 import type { Pool, PoolConnection, PoolOptions, ResultSetHeader, RowDataPacket } from "mysql2/promise";
-import { checkVersion } from "../../../src/client/transactions/databases/mariadb/variables.ts";
 import { type MariadbParticipant, mariadb, type SqlBarrier, sqlBarrier } from "../../../src/index.ts";
+import { checkVersion } from "../../../src/transactions/databases/mariadb/variables.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { MARIADB, MariadbServer, MYSQL } from "../../support/mariadb-server.ts";

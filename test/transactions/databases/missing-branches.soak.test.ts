@@ -1,8 +1,8 @@
 /** A branch that a database does not list is not silently taken for committed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { threePhaseName } from "../../../src/client/transactions/names.ts";
 import { type MariadbParticipant, mariadb, type PostgresParticipant, postgres } from "../../../src/index.ts";
+import { threePhaseName } from "../../../src/transactions/names.ts";
 import { MARIADB, MariadbServer, MYSQL } from "../../support/mariadb-server.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

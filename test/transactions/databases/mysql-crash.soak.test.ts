@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { after, before, beforeEach, describe, type TestContext, test } from "node:test";
 import type { Pool, PoolOptions, RowDataPacket } from "mysql2/promise";
-import { DATABASE_CHECKSUM } from "../../../src/client/transactions/databases/mariadb/xid.ts";
-import { threePhaseName, transactionName } from "../../../src/client/transactions/names.ts";
 import * as current from "../../../src/index.ts";
+import { DATABASE_CHECKSUM } from "../../../src/transactions/databases/mariadb/xid.ts";
+import { threePhaseName, transactionName } from "../../../src/transactions/names.ts";
 import { eventually } from "../../support/eventually.ts";
 import { MariadbServer, MYSQL } from "../../support/mariadb-server.ts";
 import { missing } from "../../support/programs.ts";

@@ -1,8 +1,8 @@
 /** Calls wait for a synchronous standby together, and few backends are left waiting while it is down. */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
-import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
-import { sqlBarrier } from "../../../src/client/transactions/tcc/sql-barrier.ts";
+import { postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
+import { sqlBarrier } from "../../../src/transactions/tcc/sql-barrier.ts";
 import { eventually } from "../../support/eventually.ts";
 import { PGBOUNCER, Pgbouncer } from "../../support/pgbouncer.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
 import type pg from "pg";
-import { type PostgresParticipant, postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
-import { sqlBarrier } from "../../../src/client/transactions/tcc/sql-barrier.ts";
+import { type PostgresParticipant, postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
+import { sqlBarrier } from "../../../src/transactions/tcc/sql-barrier.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

@@ -3,8 +3,8 @@ import { MemoryServer } from "../../../src/client/connection/testing/memory-serv
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import type { MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
-import type { Participant } from "../../../src/client/transactions/participant.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import type { Participant } from "../../../src/transactions/participant.ts";
 import type { Dice, Library } from "./plan.ts";
 
 export interface Resource {

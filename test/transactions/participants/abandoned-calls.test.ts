@@ -3,10 +3,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
-import { Signatures } from "../../../src/client/transactions/http/signature.ts";
 import { httpParticipant, kvParticipant, participantHandler, Quorate } from "../../../src/core.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
 import { nodeRandom } from "../../../src/shared/node/random.ts";
+import { Signatures } from "../../../src/transactions/http/signature.ts";
 
 const secret = "correct horse battery staple";
 const NOT_UNDONE = { code: "TRANSACTION_ABORTED", message: /the call "a" failed without a response/ };

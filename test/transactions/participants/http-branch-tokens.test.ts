@@ -1,10 +1,10 @@
 /** Tests branch tokens, with handlers that stand for the instances of one service. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { httpParticipant } from "../../../src/client/transactions/http/http-participant.ts";
-import { participantHandler } from "../../../src/client/transactions/http/participant-handler.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
+import { httpParticipant } from "../../../src/transactions/http/http-participant.ts";
+import { participantHandler } from "../../../src/transactions/http/participant-handler.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 
 const secret = "correct horse battery staple";
 

@@ -6,26 +6,26 @@ import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
 import { afterEach, test } from "node:test";
+import { QuorateError } from "../../../src/errors.ts";
+import { nodeClock } from "../../../src/shared/node/clock.ts";
 import {
   type HttpHandle,
   type HttpParticipantOptions,
   httpParticipant,
-} from "../../../src/client/transactions/http/http-participant.ts";
-import { nodeListener } from "../../../src/client/transactions/http/node-listener.ts";
+} from "../../../src/transactions/http/http-participant.ts";
+import { nodeListener } from "../../../src/transactions/http/node-listener.ts";
 import {
   type ParticipantHandler,
   type ParticipantHandlerOptions,
   participantHandler,
-} from "../../../src/client/transactions/http/participant-handler.ts";
-import { type HttpSecrets, Signatures } from "../../../src/client/transactions/http/signature.ts";
-import type { Participant } from "../../../src/client/transactions/participant.ts";
+} from "../../../src/transactions/http/participant-handler.ts";
+import { type HttpSecrets, Signatures } from "../../../src/transactions/http/signature.ts";
+import type { Participant } from "../../../src/transactions/participant.ts";
 import {
   MemoryDatabase,
   type MemoryHandle,
   MemoryParticipant,
-} from "../../../src/client/transactions/testing/memory-participant.ts";
-import { QuorateError } from "../../../src/errors.ts";
-import { nodeClock } from "../../../src/shared/node/clock.ts";
+} from "../../../src/transactions/testing/memory-participant.ts";
 import { freePort } from "../../support/ports.ts";
 
 const SECRET = "correct horse battery staple";

@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
 import { createServer } from "node:http";
 import { test } from "node:test";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import { httpParticipant, nodeListener, participantHandler } from "../../../src/core.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 
 const secret = "correct horse battery staple";
 const CALL = { timeoutMs: 30_000 };

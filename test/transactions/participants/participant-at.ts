@@ -3,9 +3,9 @@
  * processes that tests kill can use it.
  */
 import type { CallOptions } from "../../../src/client/connection/store.ts";
-import { mariadb } from "../../../src/client/transactions/databases/mariadb/mariadb.ts";
-import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
-import type { Participant } from "../../../src/client/transactions/participant.ts";
+import { mariadb } from "../../../src/transactions/databases/mariadb/mariadb.ts";
+import { postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
+import type { Participant } from "../../../src/transactions/participant.ts";
 
 export type DatabaseKind = "PostgreSQL" | "MariaDB" | "MySQL";
 

@@ -1,11 +1,11 @@
-/** Tests the guarantees of `src/client/transactions/participant.ts` for every supported database, on a real server. */
+/** Tests the guarantees of `src/transactions/participant.ts` for every supported database, on a real server. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { after, afterEach, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import type { Branch } from "../../../src/client/transactions/participant.ts";
 import { QuorateError } from "../../../src/errors.ts";
+import type { Branch } from "../../../src/transactions/participant.ts";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
 import { type AccountsDatabase, KINDS } from "./accounts.ts";

@@ -2,9 +2,9 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { createServer } from "node:http";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import { httpParticipant, nodeListener, participantHandler } from "../../../src/core.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 
 const [nodeUrl, secret] = process.argv.slice(2);
 const call = { timeoutMs: 30_000, signal: new AbortController().signal };

@@ -3,11 +3,11 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
-import { markBranchError } from "../../../src/client/transactions/branch-errors.ts";
-import { conflict } from "../../../src/client/transactions/databases/errors.ts";
 import { httpParticipant, kvParticipant, participantHandler, Quorate } from "../../../src/core.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
 import { nodeRandom } from "../../../src/shared/node/random.ts";
+import { markBranchError } from "../../../src/transactions/branch-errors.ts";
+import { conflict } from "../../../src/transactions/databases/errors.ts";
 
 const secret = "correct horse battery staple";
 const open = () =>

@@ -1,7 +1,7 @@
 /** Tests the contract of `TransactionRecords`. The tests run against every participant on its real server. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import type { Participant, TransactionRecords } from "../../../src/client/transactions/participant.ts";
+import type { Participant, TransactionRecords } from "../../../src/transactions/participant.ts";
 import { eventually } from "../../support/eventually.ts";
 
 export const CALL = { timeoutMs: 60_000 };

@@ -2,8 +2,8 @@
  * Writes a record through the application's own pool, ends that pool, and must then exit by itself. The arguments are
  * the database URL, and `close` or `keep` to say whether the participant is closed too.
  */
-import { mariadb } from "../../../src/client/transactions/databases/mariadb/mariadb.ts";
-import { postgres } from "../../../src/client/transactions/databases/postgres/postgres.ts";
+import { mariadb } from "../../../src/transactions/databases/mariadb/mariadb.ts";
+import { postgres } from "../../../src/transactions/databases/postgres/postgres.ts";
 
 const [url = "", ending = ""] = process.argv.slice(2);
 const call = { timeoutMs: 60_000 };

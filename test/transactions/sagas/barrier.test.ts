@@ -8,7 +8,7 @@ import { setImmediate } from "node:timers/promises";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
-import { storeBarrier } from "../../../src/client/transactions/tcc/store-barrier.ts";
+import { storeBarrier } from "../../../src/transactions/tcc/store-barrier.ts";
 import { checkEveryOrder, type Service } from "./barriers/orders.ts";
 
 test("in every order of try, confirm and cancel, each call takes effect at most once, and a try after its cancel has no effect", async () => {

@@ -7,8 +7,8 @@ import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import type { UnknownOutcome } from "../../../src/client/connection/testing/memory-faults.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { refused } from "../../../src/client/transactions/saga/errors.ts";
-import { type SagaPlan, type StepContext, saga } from "../../../src/client/transactions/saga/plan.ts";
+import { refused } from "../../../src/transactions/saga/errors.ts";
+import { type SagaPlan, type StepContext, saga } from "../../../src/transactions/saga/plan.ts";
 
 /** Idempotent services that identify a step by its branch. A step that was already compensated is refused. */
 class Services {

@@ -1,8 +1,8 @@
 /** `result()` of a saga that runs in the caller's own process. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { refused } from "../../../src/client/transactions/saga/errors.ts";
-import { saga } from "../../../src/client/transactions/saga/plan.ts";
+import { refused } from "../../../src/transactions/saga/errors.ts";
+import { saga } from "../../../src/transactions/saga/plan.ts";
 import { never } from "../coordinator/three-phase-world.ts";
 import { TransactionWorld } from "../coordinator/world.ts";
 

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { branchLost } from "../../../src/client/transactions/errors.ts";
 import { Quorate, saga } from "../../../src/core.ts";
+import { branchLost } from "../../../src/transactions/errors.ts";
 
 const AUDIT = { by: "operator", reason: "repaired" };
 const lost = () => branchLost("quorate-1", ["accounts: rolled back"]);

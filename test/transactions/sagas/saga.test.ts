@@ -3,8 +3,8 @@ import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
-import { refused } from "../../../src/client/transactions/saga/errors.ts";
-import { type SagaPlan, type StepContext, saga } from "../../../src/client/transactions/saga/plan.ts";
+import { refused } from "../../../src/transactions/saga/errors.ts";
+import { type SagaPlan, type StepContext, saga } from "../../../src/transactions/saga/plan.ts";
 
 interface TestClient extends MemoryClient {
   readonly q: Quorate;

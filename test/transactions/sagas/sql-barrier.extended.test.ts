@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Pool, RowDataPacket } from "mysql2/promise";
 import type pg from "pg";
-import { type SqlBarrier, type SqlOutcome, sqlBarrier } from "../../../src/client/transactions/tcc/sql-barrier.ts";
+import { type SqlBarrier, type SqlOutcome, sqlBarrier } from "../../../src/transactions/tcc/sql-barrier.ts";
 import { MARIADB, MariadbServer, MYSQL } from "../../support/mariadb-server.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

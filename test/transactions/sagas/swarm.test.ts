@@ -7,10 +7,10 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { refused } from "../../../src/client/transactions/saga/errors.ts";
-import { type SagaPlan, type StepContext, saga } from "../../../src/client/transactions/saga/plan.ts";
-import type { SagaDefinition } from "../../../src/client/transactions/saga/sagas.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
+import { refused } from "../../../src/transactions/saga/errors.ts";
+import { type SagaPlan, type StepContext, saga } from "../../../src/transactions/saga/plan.ts";
+import type { SagaDefinition } from "../../../src/transactions/saga/sagas.ts";
 
 const PROCESSES = 3;
 const SAGAS = 12;

@@ -3,9 +3,9 @@ import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import type { Transaction } from "../../../src/client/kv/transaction.ts";
-import { refused } from "../../../src/client/transactions/saga/errors.ts";
-import { storeBarrier } from "../../../src/client/transactions/tcc/store-barrier.ts";
-import { type TccService, tcc } from "../../../src/client/transactions/tcc/tcc.ts";
+import { refused } from "../../../src/transactions/saga/errors.ts";
+import { storeBarrier } from "../../../src/transactions/tcc/store-barrier.ts";
+import { type TccService, tcc } from "../../../src/transactions/tcc/tcc.ts";
 
 /** A TCC service that stores its counts of free, reserved and sold seats in the cluster, protected by a barrier. */
 function seats(q: Quorate, name: string): TccService<number, string> {

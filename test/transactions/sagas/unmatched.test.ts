@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { mock, test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { saga } from "../../../src/client/transactions/saga/plan.ts";
+import { saga } from "../../../src/transactions/saga/plan.ts";
 
 const emitWarning = mock.method(process, "emitWarning", () => undefined);
 const AUDIT = { by: "operator", reason: "done manually" };

@@ -2,10 +2,11 @@
  * A process that runs each transfer up to its kill point, sends the transaction names to its parent, and waits for
  * SIGKILL. Writes beyond the kill point never leave the process.
  */
-import { decodeRecord } from "../../../src/client/transactions/protocol/three-phase/record.ts";
-import { StoreParticipant } from "../../../src/client/transactions/store/store-participant.ts";
+
 import { assert } from "../../../src/errors.ts";
 import { connect, type Participant } from "../../../src/index.ts";
+import { decodeRecord } from "../../../src/transactions/protocol/three-phase/record.ts";
+import { StoreParticipant } from "../../../src/transactions/store/store-participant.ts";
 import { participantAt } from "../participants/participant-at.ts";
 import type { CoordinatorSettings, KillPoint, Step } from "./transfer.ts";
 

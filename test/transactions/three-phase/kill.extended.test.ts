@@ -10,7 +10,6 @@ import { join } from "node:path";
 import { after, before, describe, type TestContext, test } from "node:test";
 import type { Pool, RowDataPacket } from "mysql2/promise";
 import type pg from "pg";
-import { StoreParticipant } from "../../../src/client/transactions/store/store-participant.ts";
 import {
   connect,
   type Participant,
@@ -19,6 +18,7 @@ import {
   type TransactionView,
   threePhaseRecovery,
 } from "../../../src/index.ts";
+import { StoreParticipant } from "../../../src/transactions/store/store-participant.ts";
 import { type CommandOutcome, quorate } from "../../cli/command.ts";
 import { createProject } from "../../manual/project.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";

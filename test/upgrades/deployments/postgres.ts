@@ -1,7 +1,8 @@
 /** PostgreSQL as a participant of transactions, and possibly as the store, in real time. */
+
 import pg from "pg";
 import type { Seeded } from "../../support/seeded.ts";
-import { temporaryDirectory } from "../releases.ts";
+import { importEntryPoint, temporaryDirectory } from "../releases.ts";
 import { MIB } from "./flags.ts";
 import { type Outcome, unlessHung } from "./outcome.ts";
 import type { PostgresServers } from "./postgres-servers.ts";
@@ -30,7 +31,7 @@ export async function runPostgres(
 ): Promise<Outcome> {
   const { store, standbyMs, pgbouncer, poolSize, defaults, application } = deployment;
   const { start, postgres, put } = await load(version, "index");
-  const { connect } = await load(version, "client/backends/postgres/index");
+  const { connect } = await importEntryPoint(version.checkout, "./postgres");
   const { primary, pooler, link } = servers;
   await servers.reset(standbyMs !== null);
   await using cleanUp = new AsyncDisposableStack();

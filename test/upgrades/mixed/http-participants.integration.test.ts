@@ -5,10 +5,10 @@ import { createServer } from "node:http";
 import { test } from "node:test";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
-import { MemoryDatabase, MemoryParticipant } from "../../../src/client/transactions/testing/memory-participant.ts";
 import * as current from "../../../src/core.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
 import { nodeRandom } from "../../../src/shared/node/random.ts";
+import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 
 const secret = "a secret with ü, € and 😀";

@@ -1,8 +1,8 @@
 /** A client and a worker of the latest release beside a task that the working tree has postponed. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changedPath } from "../../../src/client/work/tasks/format/errors.ts";
-import { attemptOf } from "../../../src/client/work/tasks/worker/attempt/handler-context.ts";
+import { changedPath } from "../../../src/work/tasks/format/errors.ts";
+import { attemptOf } from "../../../src/work/tasks/worker/attempt/handler-context.ts";
 import { setUpHandler } from "../../workflows/handler-fixture.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 

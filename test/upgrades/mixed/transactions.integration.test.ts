@@ -1,8 +1,8 @@
 /** Clients of the latest release recover transactions, and run sagas, beside current clients. */
 import assert from "node:assert/strict";
 import { before, describe, test } from "node:test";
-import { saga } from "../../../src/client/transactions/saga/plan.ts";
 import { setCoordinatorLogAside } from "../../../src/server/member/coordinator-log.ts";
+import { saga } from "../../../src/transactions/saga/plan.ts";
 import { never } from "../../transactions/coordinator/three-phase-world.ts";
 import { placeOrder, TransactionWorld } from "../../transactions/coordinator/world.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";

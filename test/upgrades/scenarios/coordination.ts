@@ -1,5 +1,5 @@
 import assert from "node:assert/strict";
-import { directory } from "../../../src/client/backends/files/index.ts";
+import { directory } from "../../../src/backends/files/index.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import type { Quorate } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";

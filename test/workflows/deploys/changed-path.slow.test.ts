@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { attemptOf } from "../../../src/client/work/tasks/worker/attempt/handler-context.ts";
+import { attemptOf } from "../../../src/work/tasks/worker/attempt/handler-context.ts";
 import { setUpHandler } from "../handler-fixture.ts";
 
 /** Runs a task until it waits for the message "m", and sends that. `deploy` replaces the worker. */

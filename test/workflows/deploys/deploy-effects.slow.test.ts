@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
 import { snooze } from "../../../src/client/context/snooze.ts";
-import { NonRetryableError } from "../../../src/client/work/handlers/non-retryable.ts";
+import { NonRetryableError } from "../../../src/work/handlers/non-retryable.ts";
 import { addClient } from "../../jobs/program.ts";
 import { never, setUpHandler } from "../handler-fixture.ts";
 import { killAtWrite } from "../store-faults.ts";

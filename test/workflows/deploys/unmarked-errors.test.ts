@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { failureOf } from "../../../src/client/work/tasks/run/errors/error-copy.ts";
+import { failureOf } from "../../../src/work/tasks/run/errors/error-copy.ts";
 import { storedBy } from "./unmarked-fixture.ts";
 
 const [MARK, SECRET_MARK] = [Symbol.for("test.mark"), Symbol("mark")];

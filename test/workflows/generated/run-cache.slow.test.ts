@@ -1,7 +1,7 @@
 /** Generated programs are too short to be cached, so these workers cache every run that they can. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Attempt } from "../../../src/client/work/tasks/worker/attempt/attempt.ts";
+import { Attempt } from "../../../src/work/tasks/worker/attempt/attempt.ts";
 import { LATEST, missingHistory } from "../../upgrades/releases.ts";
 import { assertRules } from "./assertions.ts";
 import { withCleanups } from "./cancellations.ts";

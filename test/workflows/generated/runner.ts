@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { runInThisContext } from "node:vm";
-import { attemptOf } from "../../../src/client/work/tasks/worker/attempt/handler-context.ts";
-import { DEFAULT_LIMITS, limitRunCache } from "../../../src/client/work/tasks/worker/shared/run-cache.ts";
 import type { Logger, Quorate, QuorateError, RunningTask, TaskHandle, TaskType } from "../../../src/index.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
+import { attemptOf } from "../../../src/work/tasks/worker/attempt/handler-context.ts";
+import { DEFAULT_LIMITS, limitRunCache } from "../../../src/work/tasks/worker/shared/run-cache.ts";
 import { CLEANUP_FAILED, cancelFailedTask, cancelTask, retryCleanup } from "./cancellations.ts";
 import { defineErrors } from "./errors.ts";
 import { readFinalState } from "./final-state.ts";

@@ -1,7 +1,7 @@
 /** `settled()` in a race with timers and messages, and beside retries of members. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { DEFAULT_LIMITS, limitRunCache } from "../../../src/client/work/tasks/worker/shared/run-cache.ts";
+import { DEFAULT_LIMITS, limitRunCache } from "../../../src/work/tasks/worker/shared/run-cache.ts";
 import { onWrite, puts } from "../store-faults.ts";
 import { counts, itemsOf, setUp } from "./fixture.ts";
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect } from "../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../src/backends/postgres/index.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { type Quorate, start } from "../../../src/index.ts";
 import { quorate } from "../../cli/command.ts";

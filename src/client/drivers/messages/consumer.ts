@@ -7,13 +7,13 @@
 
 import type { QuorateError } from "../../../errors.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
+import type { MessageConsumer } from "../../../work/api/interfaces.ts";
+import type { Policy, ShutdownEvent } from "../../../work/handlers/attempts/life-cycle.ts";
+import type { MessageFailures } from "../../../work/handlers/message-failures.ts";
+import { ReceiveBuffer } from "../../../work/handlers/receive-buffer.ts";
+import { endsWithin, interruptAll } from "../../../work/handlers/shutdown.ts";
+import type { ReceiveOptions } from "../../../work/queue/consumer.ts";
 import { LONG_GRACE_MS, SHORT_GRACE_MS } from "../../context/grace.ts";
-import type { MessageConsumer } from "../../work/api/interfaces.ts";
-import type { Policy, ShutdownEvent } from "../../work/handlers/attempts/life-cycle.ts";
-import type { MessageFailures } from "../../work/handlers/message-failures.ts";
-import { ReceiveBuffer } from "../../work/handlers/receive-buffer.ts";
-import { endsWithin, interruptAll } from "../../work/handlers/shutdown.ts";
-import type { ReceiveOptions } from "../../work/queue/consumer.ts";
 import { InFlightList } from "./in-flight-list.ts";
 import type { BrokerMessage } from "./message.ts";
 
@@ -162,7 +162,7 @@ export abstract class BrokerConsumer<Message extends BrokerMessage> implements M
     });
   }
 
-  /** Ends the attempts of a closing client, as `../../work/handlers/shutdown.ts` describes. */
+  /** Ends the attempts of a closing client, as `../../../work/handlers/shutdown.ts` describes. */
   protected async interrupt(reason: QuorateError, maxAttempts: number): Promise<void> {
     this.fail(reason);
     const isIdleWithin = (timeoutMs: number): Promise<boolean> =>

@@ -5,10 +5,10 @@
 
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { decodingError, tombstoneError } from "../../../work/encryption/message-encryption.ts";
 import { reasonOf } from "../../context/error-message.ts";
 import { type Codec, plain } from "../../kv/codec.ts";
 import { callDecode, callEncode } from "../../kv/codec-calls.ts";
-import { decodingError, tombstoneError } from "../../work/encryption/message-encryption.ts";
 
 /**
  * Encodes a message body. Bytes are copied, because the caller may reuse its buffer before the message is written.

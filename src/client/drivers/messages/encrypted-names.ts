@@ -1,6 +1,7 @@
 /** A broker cannot store that a queue or topic is encrypted, so each client remembers that for its own handles. */
+
+import { isCiphertext, plaintextRefused } from "../../../work/encryption/message-encryption.ts";
 import { checkPlaintextCodec, encryptionOf } from "../../kv/encryption.ts";
-import { isCiphertext, plaintextRefused } from "../../work/encryption/message-encryption.ts";
 
 /** Encrypted, a reason of this size fits the 4,000 characters that a broker's dead letter keeps. */
 export const MAX_SEALED_REASON_BYTES = 2_800;

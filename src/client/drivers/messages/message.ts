@@ -4,13 +4,13 @@ import type { QuorateError } from "../../../errors.ts";
 import { checkOptions, invalidArgument } from "../../../shared/arguments/check.ts";
 import { asContext } from "../../../shared/arguments/context.ts";
 import { delay } from "../../../shared/arguments/times.ts";
+import { endsDelivery } from "../../../work/api/errors.ts";
+import type { ReceivedMessage } from "../../../work/api/interfaces.ts";
+import { REDELIVER } from "../../../work/api/option-rules.ts";
+import { actionOf, type Facts } from "../../../work/handlers/attempts/life-cycle.ts";
+import { MessageState } from "../../../work/handlers/attempts/message-state.ts";
+import { CLOSED_IN_LAST_ATTEMPT, type Interruption } from "../../../work/handlers/shutdown.ts";
 import { reasonOf } from "../../context/error-message.ts";
-import { endsDelivery } from "../../work/api/errors.ts";
-import type { ReceivedMessage } from "../../work/api/interfaces.ts";
-import { REDELIVER } from "../../work/api/option-rules.ts";
-import { actionOf, type Facts } from "../../work/handlers/attempts/life-cycle.ts";
-import { MessageState } from "../../work/handlers/attempts/message-state.ts";
-import { CLOSED_IN_LAST_ATTEMPT, type Interruption } from "../../work/handlers/shutdown.ts";
 
 export type Settlement =
   | { readonly type: "ack" }

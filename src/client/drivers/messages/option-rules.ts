@@ -8,13 +8,13 @@ import type {
   MessageQueueOptions,
   MessageSendOptions,
   MessageTopicOptions,
-} from "../../work/api/interfaces.ts";
-import { messageHeaders, prefetchCount } from "../../work/api/option-rules.ts";
-import { PROCESSING } from "../../work/queue/processor.ts";
-import { PUBLISH, type PublishOptions } from "../../work/topics/publisher.ts";
-import { GROUP, type TopicGroupOptions } from "../../work/topics/topic-group.ts";
+} from "../../../work/api/interfaces.ts";
+import { messageHeaders, prefetchCount } from "../../../work/api/option-rules.ts";
+import { PROCESSING } from "../../../work/queue/processor.ts";
+import { PUBLISH, type PublishOptions } from "../../../work/topics/publisher.ts";
+import { GROUP, type TopicGroupOptions } from "../../../work/topics/topic-group.ts";
 
-export { position as topicPosition } from "../../work/topics/topic-group.ts";
+export { position as topicPosition } from "../../../work/topics/topic-group.ts";
 
 const NO_DEDUPLICATION = "this broker does not deduplicate; make the handler idempotent, or use the built-in queue";
 const BUILT_IN_ONLY = "it applies only to the built-in store; leave it out";

@@ -8,7 +8,7 @@ import { type Command, clusterCommand } from "../../state-machine/command.ts";
 import { execute, linearize } from "../service-context.ts";
 
 const MAX_CONCURRENT_COMMANDS = 1_000;
-/** The records of `client/transactions/store/layout.ts`, which name the lease of each write as a JSON string. */
+/** The records of `transactions/store/layout.ts`, which name the lease of each write as a JSON string. */
 const PREPARED_BRANCHES = rangeRequest("txn/branch/", { rangeEnd: "txn/branch0" });
 
 /**

@@ -6,10 +6,10 @@
 import { Quorate } from "../../../client/api/quorate.ts";
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
-import type { TransactionsOptions } from "../../../client/transactions/options.ts";
 import type { Clock, Logger, Network } from "../../../environment.ts";
 import { assert } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
+import type { TransactionsOptions } from "../../../transactions/options.ts";
 import type { VirtualMachine } from "../../virtual/machine.ts";
 import type { VirtualProcess } from "../../virtual/process.ts";
 import { CLIENT_PORT } from "../world/member-endpoint.ts";

@@ -1,6 +1,7 @@
 /** Generates the plan of the workload for durable steps, from its own PRNG stream. */
-import type { RunCacheLimits } from "../../../client/work/tasks/worker/shared/run-cache.ts";
+
 import { SeededRandom } from "../../../server/consensus/random.ts";
+import type { RunCacheLimits } from "../../../work/tasks/worker/shared/run-cache.ts";
 import { drawClientProcesses, withClientProcesses } from "./draw-recipes.ts";
 import { pick } from "./pick.ts";
 import type { Plan } from "./plan.ts";

@@ -1,5 +1,5 @@
 /** The plan of the workload for durable steps (`quorate simulate --steps`). */
-import type { RunCacheLimits } from "../../../client/work/tasks/worker/shared/run-cache.ts";
+import type { RunCacheLimits } from "../../../work/tasks/worker/shared/run-cache.ts";
 
 export const SCENARIOS = [
   "retries",

@@ -5,11 +5,11 @@
  */
 
 import { rangeRequest } from "../../../client/kv/requests.ts";
-import { TRANSACTIONS } from "../../../client/transactions/options.ts";
 import { QuorateError } from "../../../errors.ts";
 import { SeededRandom } from "../../../server/consensus/random.ts";
 import { pick } from "../../../shared/arguments/check.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
+import { TRANSACTIONS } from "../../../transactions/options.ts";
 import { VirtualMachine } from "../../virtual/machine.ts";
 import { streamFrom } from "../../virtual/random.ts";
 import { type ClientIncarnation, ClientProcess } from "../client-processes/client-process.ts";

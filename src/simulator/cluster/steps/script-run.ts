@@ -1,10 +1,10 @@
 /** The handler of the workload's tasks: interprets a script, and records what each instruction does and returns. */
 import { hasCode } from "../../../client/context/operation-context.ts";
-import { NonRetryableError } from "../../../client/work/handlers/non-retryable.ts";
-import type { ChildTaskType } from "../../../client/work/tasks/run/context.ts";
-import type { RunningTask } from "../../../client/work/tasks/run/workflow-context.ts";
-import { attemptOf } from "../../../client/work/tasks/worker/attempt/handler-context.ts";
 import { QuorateError } from "../../../errors.ts";
+import { NonRetryableError } from "../../../work/handlers/non-retryable.ts";
+import type { ChildTaskType } from "../../../work/tasks/run/context.ts";
+import type { RunningTask } from "../../../work/tasks/run/workflow-context.ts";
+import { attemptOf } from "../../../work/tasks/worker/attempt/handler-context.ts";
 import type { StepsPlan } from "../plan/steps-plan.ts";
 import type { ClientContext } from "../recipes/client-context.ts";
 import type { FlowInput, FlowResult, HandlerRun, Seen } from "./history.ts";

@@ -1,10 +1,10 @@
 /** Workload operations that submit workflows, send them messages, cancel, retry and rewind them, and run their workers. */
 
 import { hasCode } from "../../../client/context/operation-context.ts";
-import { SharedLimit } from "../../../client/work/handlers/shared-limit.ts";
-import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
-import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
-import { limitRunCache } from "../../../client/work/tasks/worker/shared/run-cache.ts";
+import { SharedLimit } from "../../../work/handlers/shared-limit.ts";
+import type { TaskHandle } from "../../../work/tasks/handle.ts";
+import type { TaskDefinition } from "../../../work/tasks/tasks.ts";
+import { limitRunCache } from "../../../work/tasks/worker/shared/run-cache.ts";
 import { pick } from "../plan/pick.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";

@@ -2,8 +2,9 @@
  * Checks the availability guarantee of three-phase commit: a connected majority finishes a transaction without the
  * coordinator or its cluster.
  */
-import { isThreePhase } from "../../../client/transactions/names.ts";
+
 import { SeededRandom } from "../../../server/consensus/random.ts";
+import { isThreePhase } from "../../../transactions/names.ts";
 import type { RecipeWorkload } from "../recipes/workload.ts";
 import type { World } from "../world/world.ts";
 import type { Transfer } from "./history.ts";

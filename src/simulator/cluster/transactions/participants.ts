@@ -5,10 +5,10 @@
  */
 import { json } from "../../../client/kv/codec.ts";
 import { Kv } from "../../../client/kv/kv.ts";
-import type { GlobalTransaction } from "../../../client/transactions/global-transaction.ts";
-import { storeParticipant } from "../../../client/transactions/store/store-participant.ts";
-import type { TransactionKvOptions } from "../../../client/transactions/store/transaction-kv.ts";
-import { ThreePhaseRecovery } from "../../../client/transactions/three-phase/recovery.ts";
+import type { GlobalTransaction } from "../../../transactions/global-transaction.ts";
+import { storeParticipant } from "../../../transactions/store/store-participant.ts";
+import type { TransactionKvOptions } from "../../../transactions/store/transaction-kv.ts";
+import { ThreePhaseRecovery } from "../../../transactions/three-phase/recovery.ts";
 import type { ClientContext } from "../recipes/client-context.ts";
 import { ACCOUNTS, OTHER_STORE, STORE } from "./history.ts";
 import { PrefixedStore } from "./prefixed-store.ts";

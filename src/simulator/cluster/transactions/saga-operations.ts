@@ -6,11 +6,11 @@
 
 import type { CallOptions } from "../../../client/connection/store.ts";
 import { hasCode } from "../../../client/context/operation-context.ts";
-import { refused } from "../../../client/transactions/saga/errors.ts";
-import { type CompensationContext, type SagaPlan, saga } from "../../../client/transactions/saga/plan.ts";
-import type { SagaDefinition } from "../../../client/transactions/saga/sagas.ts";
-import { storeBarrier } from "../../../client/transactions/tcc/store-barrier.ts";
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { refused } from "../../../transactions/saga/errors.ts";
+import { type CompensationContext, type SagaPlan, saga } from "../../../transactions/saga/plan.ts";
+import type { SagaDefinition } from "../../../transactions/saga/sagas.ts";
+import { storeBarrier } from "../../../transactions/tcc/store-barrier.ts";
 import { pick } from "../plan/pick.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";

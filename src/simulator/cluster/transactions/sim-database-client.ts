@@ -2,14 +2,14 @@
 
 import { CallFailure, type Channel } from "../../../client/connection/channel.ts";
 import type { CallOptions } from "../../../client/connection/store.ts";
+import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type {
   Branch,
   BranchStatus,
   Participant,
   PreparedVote,
   TransactionRecords,
-} from "../../../client/transactions/participant.ts";
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+} from "../../../transactions/participant.ts";
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import { networkDialler } from "../client-processes/network-channel.ts";
 import { DATABASE_PORT } from "./sim-database.ts";

@@ -6,8 +6,9 @@
  * account that it read or wrote is locked. Transactions are therefore serializable across all participants if the
  * coordinator is correct.
  */
-import { isThreePhase } from "../../../client/transactions/names.ts";
+
 import type { Logger } from "../../../environment.ts";
+import { isThreePhase } from "../../../transactions/names.ts";
 import type { VirtualMachine } from "../../virtual/machine.ts";
 import type { VirtualProcess } from "../../virtual/process.ts";
 import type { CallEndpoint, Handle, Listener } from "../world/call.ts";

@@ -1,8 +1,8 @@
 /** Workload operations that atomically transfer amounts between accounts on several participants. */
 
 import { hasCode } from "../../../client/context/operation-context.ts";
-import type { TransactionKvOptions } from "../../../client/transactions/store/transaction-kv.ts";
 import { assert, GrpcStatus, QuorateError } from "../../../errors.ts";
+import type { TransactionKvOptions } from "../../../transactions/store/transaction-kv.ts";
 import type { TransactionPlan } from "../plan/transaction-plan.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { OTHER_STORE, STORE } from "./history.ts";

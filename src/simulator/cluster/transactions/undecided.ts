@@ -2,8 +2,9 @@
  * Finds the locks, decisions and branches of unfinished transactions, and unfinished sagas. None may be left after the
  * faults have ended and the clients have stopped.
  */
-import { SLOTS, slotRecordOf } from "../../../client/transactions/coordinator/records.ts";
+
 import type { KeyValue, TxnRequest } from "../../../shared/wire/kv.ts";
+import { SLOTS, slotRecordOf } from "../../../transactions/coordinator/records.ts";
 import type { SimDatabase } from "./sim-database.ts";
 
 /** Matches the branch, lock and outbox keys of both stores, and the keys of running sagas. */

@@ -1,13 +1,13 @@
 /** Runs the workload's handlers of single tasks and messages in batches, some of which throw. */
 import { snooze } from "../../../client/context/snooze.ts";
-import type { BatchOptions } from "../../../client/work/handlers/batches/options.ts";
-import { NonRetryableError } from "../../../client/work/handlers/non-retryable.ts";
-import type { ConsumerOptions } from "../../../client/work/queue/consumer.ts";
-import type { Delivery } from "../../../client/work/queue/delivery/delivery.ts";
-import type { Queue } from "../../../client/work/queue/queue.ts";
-import type { TaskType } from "../../../client/work/tasks/task-type.ts";
-import type { TaskInBatch } from "../../../client/work/tasks/worker/batch-task.ts";
-import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.ts";
+import type { BatchOptions } from "../../../work/handlers/batches/options.ts";
+import { NonRetryableError } from "../../../work/handlers/non-retryable.ts";
+import type { ConsumerOptions } from "../../../work/queue/consumer.ts";
+import type { Delivery } from "../../../work/queue/delivery/delivery.ts";
+import type { Queue } from "../../../work/queue/queue.ts";
+import type { TaskType } from "../../../work/tasks/task-type.ts";
+import type { TaskInBatch } from "../../../work/tasks/worker/batch-task.ts";
+import type { TaskWorker } from "../../../work/tasks/worker/task-worker.ts";
 import type { ClientContext } from "../recipes/client-context.ts";
 
 class Poison extends Error {}

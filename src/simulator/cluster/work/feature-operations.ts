@@ -2,9 +2,9 @@
 
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { Kv } from "../../../client/kv/kv.ts";
-import { storeParticipant } from "../../../client/transactions/store/store-participant.ts";
-import type { TaskLabels } from "../../../client/work/tasks/format/task/labels.ts";
-import type { TaskType } from "../../../client/work/tasks/tasks.ts";
+import { storeParticipant } from "../../../transactions/store/store-participant.ts";
+import type { TaskLabels } from "../../../work/tasks/format/task/labels.ts";
+import type { TaskType } from "../../../work/tasks/tasks.ts";
 import { pick } from "../plan/pick.ts";
 import type { BackgroundJob, ClientContext } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";

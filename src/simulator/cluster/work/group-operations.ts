@@ -1,10 +1,10 @@
 /** Workload operations for groups: parents add members that fail and expire, while clients count, retry, purge and cancel them. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { prefixRange, rangeRequest } from "../../../client/kv/requests.ts";
-import type { GroupCounts } from "../../../client/work/tasks/format/task/group-format.ts";
-import type { TaskGroupHandle } from "../../../client/work/tasks/group-handle.ts";
-import type { GroupItem } from "../../../client/work/tasks/run/workflow-context.ts";
-import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
+import type { GroupCounts } from "../../../work/tasks/format/task/group-format.ts";
+import type { TaskGroupHandle } from "../../../work/tasks/group-handle.ts";
+import type { GroupItem } from "../../../work/tasks/run/workflow-context.ts";
+import type { TaskDefinition } from "../../../work/tasks/tasks.ts";
 import { pick } from "../plan/pick.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { GROUP_PARENT_TYPE, MEMBER_TYPE } from "./history.ts";

@@ -3,8 +3,9 @@
  * the outcomes reported to them. Clients also write marker keys within the library's transactions. Checkers compare the
  * recorded events and the marker keys with the reference history.
  */
-import type { GroupCounts } from "../../../client/work/tasks/format/task/group-format.ts";
+
 import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { GroupCounts } from "../../../work/tasks/format/task/group-format.ts";
 import type { EventTime, ReferenceHistory, Violation } from "../history.ts";
 import type { Holding, WriteOutcome } from "../recipes/history.ts";
 

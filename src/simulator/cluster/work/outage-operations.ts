@@ -1,6 +1,6 @@
 /** Workload operations for `unavailable()`: each worker's service fails now and then, under ordered, rate-limited keys. */
 import { unavailable } from "../../../client/context/unavailable.ts";
-import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
+import type { TaskDefinition } from "../../../work/tasks/tasks.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { EFFECT_PREFIX, OUTAGE_RATE, OUTAGE_TYPE } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";

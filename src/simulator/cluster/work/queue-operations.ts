@@ -3,10 +3,10 @@
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { json } from "../../../client/kv/codec.ts";
 import { putOp } from "../../../client/kv/requests.ts";
-import type { Consumer } from "../../../client/work/queue/consumer.ts";
-import type { Delivery } from "../../../client/work/queue/delivery/delivery.ts";
-import type { Queue } from "../../../client/work/queue/queue.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
+import type { Consumer } from "../../../work/queue/consumer.ts";
+import type { Delivery } from "../../../work/queue/delivery/delivery.ts";
+import type { Queue } from "../../../work/queue/queue.ts";
 import type { WorkPlan } from "../plan/work-plan.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";

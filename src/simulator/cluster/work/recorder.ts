@@ -1,7 +1,7 @@
 /** Records the queue, task and schedule events that clients observe, in the run's total order. */
-import type { Delivery } from "../../../client/work/queue/delivery/delivery.ts";
-import type { Sent } from "../../../client/work/queue/send/sender.ts";
-import type { TaskContext } from "../../../client/work/tasks/store/task-context.ts";
+import type { Delivery } from "../../../work/queue/delivery/delivery.ts";
+import type { Sent } from "../../../work/queue/send/sender.ts";
+import type { TaskContext } from "../../../work/tasks/store/task-context.ts";
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
 import type { EventTime } from "../history.ts";
 import type { Holding, WriteOutcome } from "../recipes/history.ts";

@@ -1,5 +1,5 @@
 /** Workload operations that create and run a schedule, and execute the tasks that it submits. */
-import type { TaskContext } from "../../../client/work/tasks/store/task-context.ts";
+import type { TaskContext } from "../../../work/tasks/store/task-context.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { EFFECT_PREFIX } from "./history.ts";

@@ -3,12 +3,12 @@
 import { allFinished } from "../../../client/context/all-finished.ts";
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
-import type { TaskHandle } from "../../../client/work/tasks/handle.ts";
-import type { SubmitOptions, TaskOptions } from "../../../client/work/tasks/store/options/options.ts";
-import type { TaskContext } from "../../../client/work/tasks/store/task-context.ts";
-import type { TaskType } from "../../../client/work/tasks/task-type.ts";
-import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
-import type { TaskWorker } from "../../../client/work/tasks/worker/task-worker.ts";
+import type { TaskHandle } from "../../../work/tasks/handle.ts";
+import type { SubmitOptions, TaskOptions } from "../../../work/tasks/store/options/options.ts";
+import type { TaskContext } from "../../../work/tasks/store/task-context.ts";
+import type { TaskType } from "../../../work/tasks/task-type.ts";
+import type { TaskDefinition } from "../../../work/tasks/tasks.ts";
+import type { TaskWorker } from "../../../work/tasks/worker/task-worker.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";
 import { POISON_PREFIX, startBatchWorker, usesBatches } from "./batch-operations.ts";

@@ -1,6 +1,6 @@
 /** Workload operations for `perKey.fair`: one key keeps a backlog, and new keys submit one task each. */
 import { snooze } from "../../../client/context/snooze.ts";
-import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
+import type { TaskDefinition } from "../../../work/tasks/tasks.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { EFFECT_PREFIX, FAIR_TYPE, MEASURED_KEY_PREFIX } from "./history.ts";
 import { workPlanOf } from "./queue-operations.ts";

@@ -1,7 +1,7 @@
 /** Workload operations for unique keys: clients compete for a few keys, whose holders run, fail, snooze or are removed. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
-import type { TaskDefinition } from "../../../client/work/tasks/tasks.ts";
+import type { TaskDefinition } from "../../../work/tasks/tasks.ts";
 import { pick } from "../plan/pick.ts";
 import type { BackgroundJob, ClientContext, Operation } from "../recipes/client-context.ts";
 import { outcomeOfError } from "../recipes/write-outcome.ts";

@@ -1,7 +1,7 @@
 /** Adds each task's amount to a balance twice: in a step, and when the task completes. Batches add it once. It deduplicates nothing. */
 import { setTimeout as delay } from "node:timers/promises";
 import pg from "pg";
-import { connect } from "../../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../../src/backends/postgres/index.ts";
 
 const [url] = process.argv.slice(2);
 const pool = new pg.Pool({ connectionString: url, options: "-c synchronous_commit=off" });

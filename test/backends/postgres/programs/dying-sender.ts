@@ -1,5 +1,5 @@
 /** A worker of the type "order" that kills itself once it has stored a message from `tx.send`. */
-import { connect } from "../../../../src/client/backends/postgres/index.ts";
+import { connect } from "../../../../src/backends/postgres/index.ts";
 
 const [url, schema] = process.argv.slice(2);
 const q = await connect(url, { schema, connectTimeoutMs: 60_000, timeoutMs: 30_000 });

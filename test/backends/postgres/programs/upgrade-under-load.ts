@@ -4,10 +4,10 @@
  */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect } from "../../../../src/client/backends/postgres/index.ts";
-import { SCHEMA_VERSION } from "../../../../src/client/backends/postgres/sql/migrations.ts";
-import { schemaNamed } from "../../../../src/client/backends/postgres/sql/schema.ts";
-import { findTaskIndex } from "../../../../src/client/backends/postgres/sql/views/task-index.ts";
+import { connect } from "../../../../src/backends/postgres/index.ts";
+import { SCHEMA_VERSION } from "../../../../src/backends/postgres/sql/migrations.ts";
+import { schemaNamed } from "../../../../src/backends/postgres/sql/schema.ts";
+import { findTaskIndex } from "../../../../src/backends/postgres/sql/views/task-index.ts";
 import { PostgresServer } from "../../../support/postgres-server.ts";
 import { checkOut, importEntryPoint } from "../../../upgrades/releases.ts";
 import { succeeds } from "../run-cli.ts";

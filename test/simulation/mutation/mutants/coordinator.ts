@@ -4,13 +4,13 @@ import type { ProfileName } from "../fault-profiles.ts";
 import type { Mutant, Patch } from "../mutant.ts";
 import { threePhase } from "./three-phase.ts";
 
-const run = "src/client/transactions/coordinator/two-phase-run.ts";
-const recovery = "src/client/transactions/coordinator/recovery.ts";
-const slotLog = "src/client/transactions/coordinator/slot-log.ts";
-const branch = "src/client/transactions/store/store-branch.ts";
-const participant = "src/client/transactions/store/store-participant.ts";
-const transitions = "src/client/transactions/saga/transitions.ts";
-const barrier = "src/client/transactions/tcc/store-barrier.ts";
+const run = "src/transactions/coordinator/two-phase-run.ts";
+const recovery = "src/transactions/coordinator/recovery.ts";
+const slotLog = "src/transactions/coordinator/slot-log.ts";
+const branch = "src/transactions/store/store-branch.ts";
+const participant = "src/transactions/store/store-participant.ts";
+const transitions = "src/transactions/saga/transitions.ts";
+const barrier = "src/transactions/tcc/store-barrier.ts";
 
 const textbook = "Bernstein, Hadzilacos, Goodman, Concurrency Control and Recovery in Database Systems, chapter 7";
 const paxosCommit = "Gray, Lamport, Consensus on Transaction Commit (2006)";

@@ -240,7 +240,7 @@ export const fastPaths: readonly Mutant[] = [
     profile: "eager starts",
     patches: [
       {
-        file: "src/client/work/queue/eager/eager-consumer.ts",
+        file: "src/work/queue/eager/eager-consumer.ts",
         text: "return await this.#readClaim(message);",
         replacement: "return null;",
       },
@@ -255,7 +255,7 @@ export const fastPaths: readonly Mutant[] = [
     profile: "batches",
     patches: [
       {
-        file: "src/client/work/tasks/worker/task-batch.ts",
+        file: "src/work/tasks/worker/task-batch.ts",
         text: 'task.batchState = "thrown";',
         replacement: 'task.batchState = "shared";',
       },
@@ -270,7 +270,7 @@ export const fastPaths: readonly Mutant[] = [
     profile: "batches",
     patches: [
       {
-        file: "src/client/work/tasks/worker/task-batch.ts",
+        file: "src/work/tasks/worker/task-batch.ts",
         text: "members[at] as Member",
         replacement: "members.at(at - 1) as Member",
       },
@@ -285,7 +285,7 @@ export const fastPaths: readonly Mutant[] = [
     profile: "batches",
     patches: [
       {
-        file: "src/client/work/queue/processor.ts",
+        file: "src/work/queue/processor.ts",
         text: "again.push(message);",
         replacement: "settlements.add(message.ack());",
       },

@@ -1,8 +1,8 @@
 /** Mutants of durable steps: fencing, replay, messages, children, suspension and each scenario. */
 import type { Mutant } from "../mutant.ts";
 
-const tasks = "src/client/work/tasks";
-const BULK_CANCEL = "src/client/work/operations/bulk-cancel.ts";
+const tasks = "src/work/tasks";
+const BULK_CANCEL = "src/work/operations/bulk-cancel.ts";
 const common = { module: "work", engine: "any", profile: "steps" } as const;
 
 export const steps: readonly Mutant[] = [
@@ -28,7 +28,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, keys",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/step-functions.ts",
+        file: "src/work/tasks/run/steps/step-functions.ts",
         text: "      key: idempotencyKey(step),",
         replacement: '      key: idempotencyKey(step) + ":" + step.startedAt,',
       },
@@ -41,7 +41,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, retry",
     patches: [
       {
-        file: "src/client/work/tasks/admin/repair/retry-plan.ts",
+        file: "src/work/tasks/admin/repair/retry-plan.ts",
         text: "  return { orphans,",
         replacement:
           '  for (const step of steps) if (step.kind === "step") data.delete(PATHS.step(step));\n  return { orphans,',
@@ -68,7 +68,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, the suspend transaction",
     patches: [
       {
-        file: "src/client/work/queue/delivery/delivery.ts",
+        file: "src/work/queue/delivery/delivery.ts",
         text: 'attempt === "uncounted" ? count.uncountOps()',
         replacement: 'attempt === "uncounted" ? count.countOps()',
       },
@@ -79,9 +79,7 @@ export const steps: readonly Mutant[] = [
     name: "received-message-kept",
     description: "A receive does not delete its message from the store, so a later run receives it again.",
     source: "docs/internals/steps.md, message or timeout",
-    patches: [
-      { file: "src/client/work/tasks/run/log/step-log.ts", text: "      values.set(path, null);\n", replacement: "" },
-    ],
+    patches: [{ file: "src/work/tasks/run/log/step-log.ts", text: "      values.set(path, null);\n", replacement: "" }],
   },
   {
     ...common,
@@ -90,7 +88,7 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, the send transaction",
     patches: [
       {
-        file: "src/client/work/tasks/admin/messages/mailbox.ts",
+        file: "src/work/tasks/admin/messages/mailbox.ts",
         text: '  if (found.has(idKey)) return "duplicate";\n',
         replacement: "",
       },
@@ -104,12 +102,12 @@ export const steps: readonly Mutant[] = [
     source: "docs/internals/steps.md, the call transaction",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/children.ts",
+        file: "src/work/tasks/run/steps/children.ts",
         text: "      success,\n",
         replacement: "      success: [],\n",
       },
       {
-        file: "src/client/work/tasks/run/steps/children.ts",
+        file: "src/work/tasks/run/steps/children.ts",
         text: "  if (isWritten) return { step, ending: null };",
         replacement: "  if (isWritten) return await log.write({ step }).then(() => ({ step, ending: null }));",
       },
@@ -151,7 +149,7 @@ export const steps: readonly Mutant[] = [
     profile: "cancelled workflows",
     patches: [
       {
-        file: "src/client/work/storage/bulk.ts",
+        file: "src/work/storage/bulk.ts",
         text: '...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
         replacement:
           '...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, success: request.success.filter((op) => op.type !== "txn") } })),',
@@ -166,7 +164,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario retries",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/step-retries.ts",
+        file: "src/work/tasks/run/steps/step-retries.ts",
         text: "{ ...step, dueAt, error }",
         replacement: "{ ...step, failures: undefined, dueAt, error }",
       },
@@ -178,9 +176,7 @@ export const steps: readonly Mutant[] = [
     description: "A step's timeout only aborts its signal, so a function that ignores the signal is not retried.",
     source: "the documentation of TaskStepOptions.timeoutMs",
     profile: "scenario retries",
-    patches: [
-      { file: "src/client/work/tasks/run/steps/step-functions.ts", text: "      reject(error);\n", replacement: "" },
-    ],
+    patches: [{ file: "src/work/tasks/run/steps/step-functions.ts", text: "      reject(error);\n", replacement: "" }],
   },
   {
     ...common,
@@ -212,7 +208,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario continuation",
     patches: [
       {
-        file: "src/client/work/tasks/run/log/carry-over.ts",
+        file: "src/work/tasks/run/log/carry-over.ts",
         text: "received.messages - KEPT_MESSAGE_IDS",
         replacement: "received.messages",
       },
@@ -226,7 +222,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario continuation",
     patches: [
       {
-        file: "src/client/work/tasks/admin/messages/mailbox.ts",
+        file: "src/work/tasks/admin/messages/mailbox.ts",
         text: "id: taskId }, writes)",
         replacement: "id: taskId }, [])",
       },
@@ -240,7 +236,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario publish",
     patches: [
       {
-        file: "src/client/work/tasks/run/log/carry-over.ts",
+        file: "src/work/tasks/run/log/carry-over.ts",
         text: "  await trimStreams(log);\n",
         replacement:
           "  await trimStreams(log);\n  for (const path of [...log.data.keys()]) if (path.startsWith(OUTPUTS.allPublished)) await log.put(new Map([[path, null]]));\n",
@@ -255,7 +251,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario stream",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/outputs.ts",
+        file: "src/work/tasks/run/steps/outputs.ts",
         text: "headsIn(this.#parts.log.data)",
         replacement: "new Map()",
       },
@@ -269,7 +265,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario patch",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/deploy-guards.ts",
+        file: "src/work/tasks/run/steps/deploy-guards.ts",
         text: "    if (stored === undefined) runner.mark(path, String(answer));\n",
         replacement: "",
       },
@@ -283,7 +279,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario spawn",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/child-calls.ts",
+        file: "src/work/tasks/run/steps/child-calls.ts",
         text: "{ id: key, signal }",
         replacement: "{ id: message, signal }",
       },
@@ -312,7 +308,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario request",
     patches: [
       {
-        file: "src/client/work/tasks/run/log/carry-over.ts",
+        file: "src/work/tasks/run/log/carry-over.ts",
         text: "at >= KEPT_REQUESTS",
         replacement: "at < KEPT_REQUESTS",
       },
@@ -327,7 +323,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario request",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/step-runner.ts",
+        file: "src/work/tasks/run/steps/step-runner.ts",
         text: "finish = { ...finish, writes: call.writesOnMessage(step, message.id) };",
         replacement: "",
       },
@@ -342,7 +338,7 @@ export const steps: readonly Mutant[] = [
     profile: "scenario race",
     patches: [
       {
-        file: "src/client/work/tasks/run/steps/step-retries.ts",
+        file: "src/work/tasks/run/steps/step-retries.ts",
         text: "runner.replay.isBehind ? started.startedAt : undefined",
         replacement: "undefined",
       },

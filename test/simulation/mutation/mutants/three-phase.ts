@@ -1,8 +1,8 @@
 /** Mutants of the three-phase commit state machines. The exhaustive check detects them. */
 import type { Mutant, Patch } from "../mutant.ts";
 
-const run = "src/client/transactions/protocol/three-phase/run.ts";
-const record = "src/client/transactions/protocol/three-phase/record.ts";
+const run = "src/transactions/protocol/three-phase/run.ts";
+const record = "src/transactions/protocol/three-phase/record.ts";
 const e3pc = "Keidar and Dolev, Increasing the Resilience of Atomic Commit, at No Additional Cost (1995)";
 const design = "docs/internals/three-phase-commit.md";
 

@@ -1,8 +1,8 @@
 /** Mutants of the two-phase commit state machines: votes, decisions, logging and epochs. */
 import type { Mutant } from "../mutant.ts";
 
-const coordinator2 = "src/client/transactions/protocol/two-phase/coordinator.ts";
-const participant2 = "src/client/transactions/protocol/testing/two-phase-participant.ts";
+const coordinator2 = "src/transactions/protocol/two-phase/coordinator.ts";
+const participant2 = "src/transactions/protocol/testing/two-phase-participant.ts";
 const rStar =
   "Mohan, Lindsay, Obermarck, Transaction Management in the R* Distributed Database Management System (1986)";
 const textbook = "Bernstein, Hadzilacos, Goodman, Concurrency Control and Recovery in Database Systems, chapter 7";

@@ -1,15 +1,15 @@
 /** Mutants of queues, tasks and schedules: message ownership, atomic writes and ordering. */
 import type { Mutant } from "../mutant.ts";
 
-const claim = "src/client/work/queue/store/claim.ts";
-const messageGroup = "src/client/work/queue/delivery/message-group.ts";
-const claimer = "src/client/work/queue/claims/claimer.ts";
-const sender = "src/client/work/queue/send/sender.ts";
-const delivery = "src/client/work/queue/delivery/delivery.ts";
-const messageState = "src/client/work/handlers/attempts/message-state.ts";
-const attemptCount = "src/client/work/queue/store/attempt-count.ts";
-const schedules = "src/client/work/schedules/scheduler.ts";
-const settler = "src/client/work/tasks/worker/task-settler.ts";
+const claim = "src/work/queue/store/claim.ts";
+const messageGroup = "src/work/queue/delivery/message-group.ts";
+const claimer = "src/work/queue/claims/claimer.ts";
+const sender = "src/work/queue/send/sender.ts";
+const delivery = "src/work/queue/delivery/delivery.ts";
+const messageState = "src/work/handlers/attempts/message-state.ts";
+const attemptCount = "src/work/queue/store/attempt-count.ts";
+const schedules = "src/work/schedules/scheduler.ts";
+const settler = "src/work/tasks/worker/task-settler.ts";
 
 export const work: readonly Mutant[] = [
   {
@@ -79,7 +79,7 @@ export const work: readonly Mutant[] = [
     profile: "message groups",
     patches: [
       {
-        file: "src/client/work/queue/store/entry.ts",
+        file: "src/work/queue/store/entry.ts",
         // biome-ignore lint/suspicious/noTemplateCurlyInString: this is the file's source text
         text: "    compare: [isAbsent(`${groupPrefix}${sequence}`, end)],",
         replacement: "    compare: [],",
@@ -136,7 +136,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A consumer is not notified when its session ends, so it keeps processing messages that other consumers have claimed.",
-    source: "client/work/queue/store/claim.ts; Kleppmann 2016",
+    source: "work/queue/store/claim.ts; Kleppmann 2016",
     engine: "any",
     profile: "queues",
     patches: [
@@ -170,7 +170,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A task's effects are committed before its result, in a separate transaction, so a crash in between applies them twice.",
-    source: "client/work/tasks/worker/attempt/attempt.ts; exactly-once effects",
+    source: "work/tasks/worker/attempt/attempt.ts; exactly-once effects",
     engine: "any",
     profile: "tasks",
     patches: [
@@ -200,12 +200,12 @@ export const work: readonly Mutant[] = [
     name: "task-without-compare",
     module: "work",
     description: "A task is submitted without checking for an existing task with the same ID, so it runs twice.",
-    source: "client/work/tasks/tasks.ts; idempotency keys",
+    source: "work/tasks/tasks.ts; idempotency keys",
     engine: "any",
     profile: "tasks",
     patches: [
       {
-        file: "src/client/work/tasks/submitter.ts",
+        file: "src/work/tasks/submitter.ts",
         text: "id, options.id !== undefined);",
         replacement: "id, false);",
       },
@@ -216,12 +216,12 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "Admission ignores the slots that a key's tasks hold, so more of them run than its concurrency limit allows.",
-    source: "client/work/tasks/limits/key-limiter.ts",
+    source: "work/tasks/limits/key-limiter.ts",
     engine: "any",
     profile: "tasks",
     patches: [
       {
-        file: "src/client/work/tasks/limits/key-limiter.ts",
+        file: "src/work/tasks/limits/key-limiter.ts",
         text: "concurrency - slots.count",
         replacement: "concurrency",
       },
@@ -232,12 +232,12 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A key keeps its position in the round when its task is claimed, so new keys wait for its whole backlog.",
-    source: "client/work/queue/claims/tickets.ts",
+    source: "work/queue/claims/tickets.ts",
     engine: "any",
     profile: "fairness",
     patches: [
       {
-        file: "src/client/work/queue/claims/tickets.ts",
+        file: "src/work/queue/claims/tickets.ts",
         text: "round.delete(limitKey);",
         replacement: "if (remaining.size === 0) round.delete(limitKey);",
       },
@@ -248,12 +248,12 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A scan takes the messages before the next ticket for served, so a crashed worker's task waits for the whole backlog.",
-    source: "client/work/queue/claims/unticketed.ts",
+    source: "work/queue/claims/unticketed.ts",
     engine: "any",
     profile: "fairness",
     patches: [
       {
-        file: "src/client/work/queue/claims/unticketed.ts",
+        file: "src/work/queue/claims/unticketed.ts",
         text: "return this.#source.wanted(messages).filter((each) => !this.#tickets.coversListed(each));",
         replacement: `const [next] = this.#tickets.next(1, 0);
     return this.#source.wanted(messages).filter((each) => !this.#tickets.coversListed(each) && each.order > (next?.order ?? ""));`,
@@ -265,7 +265,7 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "A schedule is advanced in a separate transaction before its task is submitted, so a crash in between skips that run.",
-    source: "client/work/schedules/scheduler.ts; Kubernetes CronJob limitations",
+    source: "work/schedules/scheduler.ts; Kubernetes CronJob limitations",
     engine: "any",
     profile: "schedules",
     patches: [
@@ -284,12 +284,12 @@ export const work: readonly Mutant[] = [
     module: "work",
     description:
       "Of the debounced submissions that wait for an earlier write, the first is stored, so a replaced input runs.",
-    source: "client/work/storage/debounce.ts",
+    source: "work/storage/debounce.ts",
     engine: "any",
     profile: "task features",
     patches: [
       {
-        file: "src/client/work/storage/debounce.ts",
+        file: "src/work/storage/debounce.ts",
         text: "last !== undefined; last = waiting.pop()) {",
         replacement: "last !== undefined; last = waiting.shift()) {",
       },
@@ -304,7 +304,7 @@ export const work: readonly Mutant[] = [
     profile: "task features",
     patches: [
       {
-        file: "src/client/work/storage/debounce.ts",
+        file: "src/work/storage/debounce.ts",
         text: "comparison(key, { modRevision: marker?.modRevision ?? 0 });",
         replacement: 'comparison(key, { modRevision: Number.MAX_SAFE_INTEGER }, "<");',
       },
@@ -319,7 +319,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/client/work/tasks/admin/changes/unique-submit.ts",
+        file: "src/work/tasks/admin/changes/unique-submit.ts",
         text: "compare: [isMarkerUnchanged]",
         replacement: "compare: []",
       },
@@ -334,7 +334,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/client/work/tasks/worker/attempt/task-message.ts",
+        file: "src/work/tasks/worker/attempt/task-message.ts",
         text: 'remembersRuns: job.unique?.until === "started"',
         replacement: "remembersRuns: false",
       },
@@ -349,7 +349,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/client/work/tasks/format/unique-marker.ts",
+        file: "src/work/tasks/format/unique-marker.ts",
         text: "compare: [comparison(key, { value })]",
         replacement: "compare: []",
       },
@@ -365,7 +365,7 @@ export const work: readonly Mutant[] = [
     profile: "task features",
     patches: [
       {
-        file: "src/client/work/storage/bulk.ts",
+        file: "src/work/storage/bulk.ts",
         text: '...batch.map(({ request }): RequestOp => ({ type: "txn", request })),',
         replacement:
           '...batch.map(({ request }): RequestOp => ({ type: "txn", request: request.success.some((op) => op.type === "put") ? request : { ...request, compare: [] } })),',
@@ -382,7 +382,7 @@ export const work: readonly Mutant[] = [
     profile: "task features",
     patches: [
       {
-        file: "src/client/work/schedules/schedules.ts",
+        file: "src/work/schedules/schedules.ts",
         text: "        compare: [comparison(kv.key, { modRevision: kv.modRevision })],",
         replacement: "        compare: [],",
       },
@@ -392,12 +392,12 @@ export const work: readonly Mutant[] = [
     name: "batch-halving-forgotten",
     module: "work",
     description: "A released half of a batch joins a full batch again, so its poison item never runs alone.",
-    source: "client/work/handlers/batches/batch-limit.ts",
+    source: "work/handlers/batches/batch-limit.ts",
     engine: "any",
     profile: "batches",
     patches: [
       {
-        file: "src/client/work/handlers/batches/batch-limit.ts",
+        file: "src/work/handlers/batches/batch-limit.ts",
         text: "  return zeros === null ? NO_BATCH_LIMIT : 2 ** (zeros[0].length - 1);",
         replacement: "  return NO_BATCH_LIMIT;",
       },
@@ -407,12 +407,12 @@ export const work: readonly Mutant[] = [
     name: "outbox-dropped-by-recovery",
     module: "work",
     description: "Recovery deletes a committed transaction's outbox without applying it, so its tasks are lost.",
-    source: "client/transactions/outboxes.ts; transactional outbox",
+    source: "transactions/outboxes.ts; transactional outbox",
     engine: "any",
     profile: "task features",
     patches: [
       {
-        file: "src/client/transactions/outboxes.ts",
+        file: "src/transactions/outboxes.ts",
         text: "    await apply(at.store, kv, outbox, ctx);",
         replacement: "    await apply(at.store, kv, { ...outbox, writes: [] }, ctx);",
       },
@@ -427,7 +427,7 @@ export const work: readonly Mutant[] = [
     profile: "worker outages",
     patches: [
       {
-        file: "src/client/work/handlers/outages/outage.ts",
+        file: "src/work/handlers/outages/outage.ts",
         text: "{ delayMs: null, keepsSlot: true }",
         replacement: "{ delayMs: 500, keepsSlot: false }",
       },
@@ -442,7 +442,7 @@ export const work: readonly Mutant[] = [
     profile: "worker outages",
     patches: [
       {
-        file: "src/client/work/tasks/worker/attempt/claimed-task.ts",
+        file: "src/work/tasks/worker/attempt/claimed-task.ts",
         text: "isCounted: false, savesRecord: true",
         replacement: "isCounted: true, savesRecord: true",
       },
@@ -457,7 +457,7 @@ export const work: readonly Mutant[] = [
     profile: "worker outages",
     patches: [
       {
-        file: "src/client/work/tasks/limits/rate-refunds.ts",
+        file: "src/work/tasks/limits/rate-refunds.ts",
         text: "Math.min(inWindow.length,",
         replacement: "Math.min(2 * inWindow.length,",
       },

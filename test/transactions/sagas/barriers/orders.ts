@@ -1,6 +1,6 @@
 /** Calls a service in every order in which a network may deliver the calls, and checks the outcome of each. */
 import assert from "node:assert/strict";
-import type { BarrierResult } from "../../../../src/client/transactions/tcc/barrier.ts";
+import type { BarrierResult } from "../../../../src/transactions/tcc/barrier.ts";
 
 export interface Service {
   /** Adds `by` to the sum under the service's barrier. The result carries the new sum. */

@@ -5,8 +5,8 @@
  *     node worker.ts http://127.0.0.1:2379
  */
 import { connect } from "../../../../src/client/api/connect.ts";
-import { saga } from "../../../../src/client/transactions/saga/plan.ts";
-import { storeBarrier } from "../../../../src/client/transactions/tcc/store-barrier.ts";
+import { saga } from "../../../../src/transactions/saga/plan.ts";
+import { storeBarrier } from "../../../../src/transactions/tcc/store-barrier.ts";
 
 const q = await connect((process.argv[2] ?? "").split(","), { sessionTtlMs: 3_000 });
 const barrier = storeBarrier(q.kv, "bank");

@@ -1,8 +1,8 @@
 /** The rules about what a client reads: counts agree with the tasks, and each task says why it waits or has failed. */
 import { namePrefix } from "../../../../src/client/kv/names.ts";
 import { prefixEnd, rangeRequest } from "../../../../src/client/kv/requests.ts";
-import { TaskKeys } from "../../../../src/client/work/tasks/format/task/keys.ts";
 import type { TaskDetails, TaskSummary } from "../../../../src/index.ts";
+import { TaskKeys } from "../../../../src/work/tasks/format/task/keys.ts";
 import { except, type Operator, UNFINISHED } from "./operator.ts";
 import { SHORT_KEEP_MS } from "./options.ts";
 import { type Trial, TYPES, type Type } from "./trial.ts";

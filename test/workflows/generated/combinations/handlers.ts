@@ -1,6 +1,5 @@
 /** Runs the compiled program of each family, with the features that the grammar lacks. */
 import { runInThisContext } from "node:vm";
-import { CHILD } from "../../../../src/client/work/tasks/run/steps/children.ts";
 import type {
   BatchContext,
   ChildOptions,
@@ -9,6 +8,7 @@ import type {
   TaskInBatch,
   TaskStepOptions,
 } from "../../../../src/index.ts";
+import { CHILD } from "../../../../src/work/tasks/run/steps/children.ts";
 import { defineErrors, type Errors } from "../errors.ts";
 import { type Host, Probe } from "../probe.ts";
 import type { Program } from "../program.ts";

@@ -1,5 +1,5 @@
 /** The dimensions that are options of a client, a type, a worker or a submission. */
-import { DEFAULT_STEPS } from "../../../../src/client/work/tasks/store/options/step-defaults.ts";
+
 import type {
   BatchOptions,
   QuorateOptions,
@@ -10,6 +10,7 @@ import type {
 } from "../../../../src/index.ts";
 import type { SeededRandom } from "../../../../src/server/consensus/random.ts";
 import { pick } from "../../../../src/simulator/cluster/plan/pick.ts";
+import { DEFAULT_STEPS } from "../../../../src/work/tasks/store/options/step-defaults.ts";
 import type { MemoryLibrary } from "../library.ts";
 import { drawnFrom, MANY, type Plan, randomFor } from "./plan.ts";
 

@@ -14,10 +14,10 @@ const DECLARATION = /^(?:export )?(?:interface|class) (\w+)([^{]*)\{(?:\}$|(.*?)
 const MEMBER = /^ {2}(?:readonly |async |get )*\*?(\w+)\??[:(<].*?(?:;|\{)$/gms;
 
 export function readSources(checkout: string = CURRENT): string {
-  const files = globSync(["work/**/*.ts", "api/*.ts"], { cwd: join(checkout, "src/client") });
+  const files = globSync(["src/{,client/}work/**/*.ts", "src/client/api/*.ts"], { cwd: checkout });
   return files
     .sort()
-    .map((file) => readFileSync(join(checkout, "src/client", file), "utf8"))
+    .map((file) => readFileSync(join(checkout, file), "utf8"))
     .join("\n");
 }
 

@@ -1,10 +1,10 @@
 /** The state of one run of a plan, which its handlers, its operator and its rules share. */
 
 import type { MemoryClient, MemoryWorld } from "../../../../src/client/connection/testing/memory-world.ts";
-import { limitRunCache, NO_CACHE } from "../../../../src/client/work/tasks/worker/shared/run-cache.ts";
 import type { Quorate, SubmitOptions, TaskReference, TaskType } from "../../../../src/index.ts";
 import type { SeededRandom } from "../../../../src/server/consensus/random.ts";
 import { pick } from "../../../../src/simulator/cluster/plan/pick.ts";
+import { limitRunCache, NO_CACHE } from "../../../../src/work/tasks/worker/shared/run-cache.ts";
 import type { History } from "../history.ts";
 import type { MemoryLibrary } from "../library.ts";
 import type { Input } from "../probe.ts";

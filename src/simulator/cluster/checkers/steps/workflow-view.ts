@@ -1,10 +1,10 @@
 /** Joins what the handlers recorded with what the store committed. It is the only part that knows the stored layout. */
-import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
-import { rewindIdPath } from "../../../../client/work/tasks/format/steps/rewind-format.ts";
-import { decodeItem, PATHS, type Step, valueOf } from "../../../../client/work/tasks/format/steps/step-format.ts";
-import { decodeRecord } from "../../../../client/work/tasks/format/task/format.ts";
-import { TaskKeys } from "../../../../client/work/tasks/format/task/keys.ts";
-import type { TaskRecord } from "../../../../client/work/tasks/format/task/record.ts";
+import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { rewindIdPath } from "../../../../work/tasks/format/steps/rewind-format.ts";
+import { decodeItem, PATHS, type Step, valueOf } from "../../../../work/tasks/format/steps/step-format.ts";
+import { decodeRecord } from "../../../../work/tasks/format/task/format.ts";
+import { TaskKeys } from "../../../../work/tasks/format/task/keys.ts";
+import type { TaskRecord } from "../../../../work/tasks/format/task/record.ts";
 import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { Execution, FlowResult, HandlerRun, StepsHistory, Workflow } from "../../steps/history.ts";

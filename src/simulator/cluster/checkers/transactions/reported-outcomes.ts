@@ -2,7 +2,7 @@
  * Checks that the outcome reported to the client is correct: an acknowledged transaction is committed, and an aborted
  * one changed nothing. The outcome may be unknown only with a single participant, or with three-phase commit.
  */
-import { isThreePhase } from "../../../../client/transactions/names.ts";
+import { isThreePhase } from "../../../../transactions/names.ts";
 import type { TransactionChecker } from "../../transactions/history.ts";
 import { violation } from "../describe.ts";
 import { commitsByParticipant } from "./commits.ts";

@@ -3,7 +3,7 @@
  * it.
  */
 
-import { decodeRecord, SagaKeys, type SagaRecord } from "../../../../client/transactions/saga/record.ts";
+import { decodeRecord, SagaKeys, type SagaRecord } from "../../../../transactions/saga/record.ts";
 import type { ReferenceHistory } from "../../history.ts";
 import { SAGA_TYPE, type SagaStep, SERVED } from "../../transactions/saga-history.ts";
 

@@ -1,11 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import {
-  encodeRecord,
-  SagaKeys,
-  type SagaRecord,
-  type StepRecord,
-} from "../../../../client/transactions/saga/record.ts";
+import { encodeRecord, SagaKeys, type SagaRecord, type StepRecord } from "../../../../transactions/saga/record.ts";
 import type { CommittedChange, ReferenceHistory } from "../../history.ts";
 import { SAGA_TYPE, type SagaCall, SERVED, type StartedSaga } from "../../transactions/saga-history.ts";
 import { sagaAtomicity } from "./saga-atomicity.ts";

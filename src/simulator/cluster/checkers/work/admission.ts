@@ -2,7 +2,7 @@
  * Checks that a task is claimed only after its dependencies have finished, and that no more tasks with one key are
  * claimed at a time than the key's concurrency limit allows.
  */
-import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/queue/store/layout.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { KEY_CONCURRENCY, type WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";
@@ -14,7 +14,7 @@ const PREFIX = "task/job//";
 
 export const admission: WorkChecker = {
   name: NAME,
-  source: "client/work/tasks/limits/key-limiter.ts, dependency-resolver.ts",
+  source: "work/tasks/limits/key-limiter.ts, dependency-resolver.ts",
   check(_, reference) {
     const histories = taskHistories(reference);
     const tasksByMessage = new Map<string, { readonly id: string; readonly key: string | undefined }>();

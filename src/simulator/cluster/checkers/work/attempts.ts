@@ -5,8 +5,8 @@
  * prefetched: its run is not counted if the consumer loses the message before it can record anything.
  */
 
-import { PREFETCHED } from "../../../../client/work/queue/store/attempt-count.ts";
-import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
+import { PREFETCHED } from "../../../../work/queue/store/attempt-count.ts";
+import { messageIdOf } from "../../../../work/queue/store/layout.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";
@@ -20,7 +20,7 @@ const DEAD = /^queue\/[^/]+\/\/x\//;
 
 export const attempts: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/store/attempt-count.ts; Amazon SQS, maxReceiveCount",
+  source: "work/queue/store/attempt-count.ts; Amazon SQS, maxReceiveCount",
   check({ deliveries: given, attempts: maxAttempts }, reference) {
     const deadLetters = groupBy(
       lifetimesUnder(reference, "queue/").filter(({ key }) => DEAD.test(key)),

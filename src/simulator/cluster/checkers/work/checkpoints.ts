@@ -20,7 +20,7 @@ interface Checkpoint extends Put {
 
 export const checkpoints: WorkChecker = {
   name: NAME,
-  source: "client/work/tasks/worker/attempt/attempt.ts; Temporal, activity heartbeats",
+  source: "work/tasks/worker/attempt/attempt.ts; Temporal, activity heartbeats",
   check(history, reference) {
     const stored = checkpointsIn(reference);
     return checkSteps(stored) ?? checkHolders(history, reference, stored) ?? checkResumption(history, stored);

@@ -14,7 +14,7 @@ const NAME = "the last debounced input runs";
 
 export const debounce: WorkChecker = {
   name: NAME,
-  source: "client/work/storage/debounce.ts; docs/jobs/tasks.md",
+  source: "work/storage/debounce.ts; docs/jobs/tasks.md",
   check: (history, reference) => checkInputs(history, reference) ?? checkCollapsed(history, reference),
 };
 

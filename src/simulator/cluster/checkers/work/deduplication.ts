@@ -12,7 +12,7 @@ const NAME = "one message per deduplication ID";
 
 export const deduplication: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/send/sender.ts; Amazon SQS, deduplication ids",
+  source: "work/queue/send/sender.ts; Amazon SQS, deduplication ids",
   check({ sends, deliveries: given }) {
     const withId = sends.filter(({ id }) => id !== null);
     for (const ofId of groupBy(withId, ({ queue, id }) => `${queue} ${id}`).values()) {

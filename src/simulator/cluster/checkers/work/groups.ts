@@ -2,7 +2,7 @@
  * Checks that the items of an `add` are submitted exactly once, and that `counts()` and `settled()` return what the members'
  * records said at one moment. It reads no count from a group's keys.
  */
-import type { GroupCounts } from "../../../../client/work/tasks/format/task/group-format.ts";
+import type { GroupCounts } from "../../../../work/tasks/format/task/group-format.ts";
 import type { Coverage } from "../../coverage.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { GROUP_PARENT_TYPE, type GroupCount, MEMBER_TYPE } from "../../work/history.ts";

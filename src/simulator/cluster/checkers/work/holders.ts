@@ -22,7 +22,7 @@ const NAME = "only holders acknowledge";
 
 export const holders: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/store/claim.ts, delivery.ts; Kleppmann 2016, fencing tokens",
+  source: "work/queue/store/claim.ts, delivery.ts; Kleppmann 2016, fencing tokens",
   check(history, reference) {
     const done = putsUnder(reference, DONE_PREFIX);
     const rejected = putsUnder(reference, REJECTED_PREFIX);

@@ -4,7 +4,7 @@
  * they are delivered when due, and replayed ones because they rejoin at the end of their group.
  */
 
-import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/queue/store/layout.ts";
 import type { ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { DeliveryRecord, Send, WorkChecker } from "../../work/history.ts";
@@ -16,7 +16,7 @@ const NAME = "message groups are delivered in order";
 
 export const keyOrder: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/queue.ts, sender.ts; Amazon SQS, message groups",
+  source: "work/queue/queue.ts, sender.ts; Amazon SQS, message groups",
   check({ sends, deliveries: given }, reference) {
     const groupedSends = sends.filter(({ key, isDelayed }) => key !== null && !isDelayed);
     const deliveries = new Map<number, DeliveryRecord>();

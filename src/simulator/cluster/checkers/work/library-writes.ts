@@ -3,8 +3,8 @@
  * keys with which consumers claimed messages.
  */
 
-import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { messageIdOf } from "../../../../work/queue/store/layout.ts";
 import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { DeliveryRecord } from "../../work/history.ts";

@@ -7,7 +7,7 @@
  * receive only messages that were sent.
  */
 
-import { messageIdOf } from "../../../../client/work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/queue/store/layout.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { DONE_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";
 import { violation } from "../describe.ts";
@@ -18,7 +18,7 @@ const MESSAGE_KEY = /^queue\/([^/]+)\/\/[mkdx]\//;
 
 export const messages: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/queue.ts; docs/internals/work.md",
+  source: "work/queue/queue.ts; docs/internals/work.md",
   check(history, reference) {
     const locations = new MessageLocations();
     return locations.replay(history, reference) ?? checkSends(history, locations) ?? checkDeliveries(history);

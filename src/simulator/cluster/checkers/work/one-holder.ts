@@ -11,7 +11,7 @@ const NAME = "one consumer at a time";
 
 export const oneHolder: WorkChecker = {
   name: NAME,
-  source: "client/work/queue/delivery/delivery.ts, message-group.ts",
+  source: "work/queue/delivery/delivery.ts, message-group.ts",
   check({ holdings }, reference) {
     // A group's claim outlives its individual deliveries, so the notification check covers only ungrouped messages.
     const claims = holdings.filter(({ resource }) => resource.startsWith("message "));

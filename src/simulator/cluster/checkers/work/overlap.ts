@@ -7,7 +7,7 @@ const NAME = "scheduled tasks do not overlap";
 
 export const overlap: WorkChecker = {
   name: NAME,
-  source: "client/work/schedules/overlap.ts; Kubernetes CronJob, concurrencyPolicy",
+  source: "work/schedules/overlap.ts; Kubernetes CronJob, concurrencyPolicy",
   check(_, reference) {
     const tasks = [...taskHistories(reference).values()].filter(({ id }) => id.startsWith(`${NO_OVERLAP}@`));
     for (const [at, { id, records }] of tasks.entries()) {

@@ -11,7 +11,7 @@ const NAME = "each occurrence fires once";
 
 export const schedules: WorkChecker = {
   name: NAME,
-  source: "client/work/schedules/scheduler.ts; Kubernetes CronJob limitations",
+  source: "work/schedules/scheduler.ts; Kubernetes CronJob limitations",
   check({ schedules: puts }, reference) {
     const times = [...taskHistories(reference).values()]
       .filter(({ type, id }) => type === TICK && id.startsWith(`${EVERY}@`))

@@ -19,7 +19,7 @@ type TaskHistories = ReadonlyMap<string, TaskHistory>;
 
 export const tasks: WorkChecker = {
   name: NAME,
-  source: "client/work/tasks/tasks.ts; docs/internals/work.md",
+  source: "work/tasks/tasks.ts; docs/internals/work.md",
   check(history, reference) {
     const histories = taskHistories(reference);
     return (

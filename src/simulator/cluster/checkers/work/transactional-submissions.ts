@@ -12,7 +12,7 @@ const NAME = "tasks commit with their transaction";
 
 export const transactionalSubmissions: WorkChecker = {
   name: NAME,
-  source: "client/transactions/store/submissions.ts; transactional outbox",
+  source: "transactions/store/submissions.ts; transactional outbox",
   check({ transactional }, reference) {
     const histories = taskHistories(reference);
     const markers = [COMMITTED_PREFIX, STORE_PREFIX + COMMITTED_PREFIX].flatMap((prefix) =>

@@ -2,7 +2,7 @@
  * Checks that a unique key never has two holders, that a submission is dropped only for a task that held its key during
  * the call, and that no marker outlasts its task. Holders are derived from records, claims and runs, not from the markers.
  */
-import { TaskKeys } from "../../../../client/work/tasks/format/task/keys.ts";
+import { TaskKeys } from "../../../../work/tasks/format/task/keys.ts";
 import type { Coverage } from "../../coverage.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";

@@ -1,6 +1,6 @@
 /** A task fails, is cancelled, fails again in a cleanup step, and is retried. Its steps snooze on the way. */
 import { snooze, snoozeDelayOf } from "../../../../client/context/snooze.ts";
-import { NonRetryableError } from "../../../../client/work/handlers/non-retryable.ts";
+import { NonRetryableError } from "../../../../work/handlers/non-retryable.ts";
 import { INJECTED, type Scenario } from "./scenario.ts";
 
 const SNOOZE_MS = 60;

@@ -1,7 +1,7 @@
 /** Runs the scenarios of a plan, each as its own task type, and checks their instances. */
 import { hasCode } from "../../../../client/context/operation-context.ts";
-import type { RunningTask } from "../../../../client/work/tasks/run/workflow-context.ts";
 import { isError, QuorateError } from "../../../../errors.ts";
+import type { RunningTask } from "../../../../work/tasks/run/workflow-context.ts";
 import type { Coverage } from "../../coverage.ts";
 import type { Violation } from "../../history.ts";
 import { pick } from "../../plan/pick.ts";

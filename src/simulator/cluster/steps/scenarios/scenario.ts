@@ -1,8 +1,8 @@
 /** A scenario is a small fixed workflow with its clients' actions and its invariants. It uses only the public API. */
-import type { TaskHandle } from "../../../../client/work/tasks/handle.ts";
-import type { RunningTask } from "../../../../client/work/tasks/run/workflow-context.ts";
-import type { TaskOptions } from "../../../../client/work/tasks/store/options/options.ts";
-import type { TaskDefinition } from "../../../../client/work/tasks/tasks.ts";
+import type { TaskHandle } from "../../../../work/tasks/handle.ts";
+import type { RunningTask } from "../../../../work/tasks/run/workflow-context.ts";
+import type { TaskOptions } from "../../../../work/tasks/store/options/options.ts";
+import type { TaskDefinition } from "../../../../work/tasks/tasks.ts";
 import type { ClientContext } from "../../recipes/client-context.ts";
 import type { Instance } from "../history.ts";
 

@@ -1,0 +1,131 @@
+/** Deletes the selected tasks, in one type or in several, together with the messages of `tx.send` to them. */
+
+import type { CallOptions } from "../../client/connection/store.ts";
+import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
+import { rangeRequest } from "../../client/kv/requests.ts";
+import { badValue } from "../../shared/arguments/check.ts";
+import type { BulkOptions } from "../storage/bulk.ts";
+import { moveInbox } from "../storage/move-inbox.ts";
+import { removeNotices } from "../tasks/admin/changes/ending-notices.ts";
+import { removal, removeMessagesTo, warnOfKeptMessages } from "../tasks/admin/changes/remove.ts";
+import { checkFilter, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
+import { labelSource } from "../tasks/admin/listing/label-index.ts";
+import type { TaskState } from "../tasks/format/stage.ts";
+import { removeErrorTexts } from "../tasks/legacy/error-texts.ts";
+import { deleteStaleLabels } from "../tasks/legacy/stale-labels.ts";
+import { changeTasks, type TaskChange } from "../tasks/store/stored-task.ts";
+import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+import {
+  changeCandidates,
+  type FailedTasksOptions,
+  passesOf,
+  type SelectedType,
+  type Selection,
+  selectorOf,
+  specFor,
+  Totals,
+} from "./selection.ts";
+
+/** Options of `TaskType.purge`. */
+export interface TaskPurgeOptions extends BulkOptions, Omit<TaskScanOptions, "state"> {
+  /** The states of the tasks to delete. It can be left out if `stage` is given. */
+  readonly state: Exclude<TaskState, "running"> | readonly Exclude<TaskState, "running">[];
+}
+
+export function checkPurge(options: Partial<TaskPurgeOptions>, now: number): Selection & CallOptions {
+  const spec = specFor("blocked", "waiting", "done", "failed", "cancelled");
+  const checked = checkFilter("tasks.purge", options, spec, now, []);
+  if (checked.search.states.length === 0) {
+    const remedy = 'give "blocked" or "waiting" or "done" or "failed" or "cancelled", or give a stage';
+    throw badValue(undefined, "tasks.purge", "state", remedy);
+  }
+  return checked;
+}
+
+export async function purgeTasks(typeContext: TaskTypeContext, options: Partial<TaskPurgeOptions>): Promise<number> {
+  const checked = checkPurge(options, typeContext.store.clock.wallClock());
+  using ctx = new OperationContext(typeContext.store.clock, checked);
+  const removed = await removeOfType(typeContext, checked);
+  await removeNotices([typeContext], checked, ctx);
+  return removed;
+}
+
+/** @param asOf see `Selection` */
+export async function removeFailed(
+  typeContext: TaskTypeContext,
+  options?: FailedTasksOptions,
+  asOf?: number,
+): Promise<number> {
+  const now = typeContext.store.clock.wallClock();
+  const checked = checkFilter("tasks.removeFailed", options, specFor("failed"), now, ["failed"]);
+  return await removeOfType(typeContext, { ...checked, asOf });
+}
+
+export async function removeOfType(typeContext: TaskTypeContext, checked: Selection & CallOptions): Promise<number> {
+  using ctx = new OperationContext(typeContext.store.clock, checked);
+  await moveInbox(typeContext.store, ctx);
+  await removeErrorTexts(typeContext, ctx);
+  return await removeSelected([typeContext], checked, ctx);
+}
+
+interface RemovedType extends SelectedType {
+  readonly begunAt: number;
+  /** Whether the type has ever had a message of `tx.send`. */
+  readonly hasMessages: boolean;
+}
+
+/** Returns the number of deleted tasks. Call `moveInbox` and `removeErrorTexts` first. */
+export async function removeSelected(
+  typeContexts: readonly TaskTypeContext[],
+  selection: Selection,
+  ctx: OperationContext,
+): Promise<number> {
+  const { search, shown } = selection;
+  const totals = new Totals(selection);
+  const types: RemovedType[] = [];
+  for (const typeContext of typeContexts) {
+    const { store, keys } = typeContext;
+    const { header, kvs } = await ctx.race(store.range(rangeRequest(keys.sendingMarker), ctx.callOptions()));
+    const select = selectorOf(typeContext, selection, header.revision, ctx);
+    types.push({ typeContext, select, begunAt: header.revision, hasMessages: kvs.length > 0 });
+  }
+  const removePage = async (type: RemovedType, ids: readonly string[]): Promise<void> => {
+    const { typeContext, select, begunAt, hasMessages } = type;
+    const selected = new Set<string>();
+    const remove = (isStoreFull: boolean): ReturnType<typeof changeTasks> => {
+      const change: TaskChange = async (found) => {
+        const task = found.state === "running" ? null : await select(found);
+        if (task !== null) selected.add(task.id);
+        return task && (await removal(typeContext, task, ctx, isStoreFull));
+      };
+      return changeTasks(typeContext, ids, change, ctx);
+    };
+    const { changed } = await remove(false).catch((error: unknown) => {
+      if (!hasCode(error, "NO_SPACE")) throw error;
+      return remove(true);
+    });
+    if (hasMessages) {
+      await removeMessagesTo(typeContext, [...selected], begunAt, ctx).catch((error: unknown) => {
+        // A filter may stand for an erasure, which must not seem complete.
+        if (shown === undefined) throw error;
+        warnOfKeptMessages(typeContext, error);
+      });
+    }
+    totals.add({ changed });
+  };
+  // The blocked tasks of all types go first.
+  const firstPasses = search.states.includes("blocked") ? 1 : 0;
+  for (const slice of [[0, firstPasses], [firstPasses]]) {
+    for (const type of types) {
+      const passes = [...passesOf(type.typeContext, selection, ctx)].slice(...slice);
+      await changeCandidates(type, passes, (ids) => removePage(type, ids), totals, ctx);
+    }
+  }
+  for (const typeContext of totals.remaining > 0 && shown === undefined ? typeContexts : []) {
+    // Without a state, the smallest index is a label's.
+    const anyState = { ...search, states: STATES, stage: undefined };
+    const labelled = await labelSource(typeContext, anyState, () => ctx.callOptions());
+    if (labelled !== undefined) await deleteStaleLabels(typeContext, labelled.prefix, ctx);
+  }
+  return totals.changed;
+}

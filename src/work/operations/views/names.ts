@@ -1,0 +1,38 @@
+/** Lists task types and queues, with bounds on what one request reads. */
+import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
+import { readableNames } from "../../../client/kv/list-names.ts";
+import type { Operator } from "../operator.ts";
+
+/** Where a store that counts by scanning may stop. The count is then a lower bound. */
+export const MAX_COUNT = 100_000;
+export const MAX_NAMES = 1_000;
+/** Leaves the connection free for the requests of other operators. */
+const CONCURRENCY = 50;
+
+export async function namesOf(kind: "task" | "queue", { q, call }: Operator): Promise<readonly string[]> {
+  if (kind === "queue") return await q.queueNames(call);
+  const first = async (all: AsyncIterable<string>): Promise<string[]> => {
+    const names: string[] = [];
+    for await (const name of all) if (names.push(name) > MAX_NAMES) break;
+    return names;
+  };
+  return await first(q.tasks.types(call)).catch(async (error: unknown) => {
+    if (!hasCode(error, "PERMISSION_DENIED")) throw error;
+    // The role may still read some types.
+    using ctx = new OperationContext(q.store.clock, call);
+    return await first(readableNames(q.store, "task", ctx));
+  });
+}
+
+export async function mapBatched<Out>(names: readonly string[], load: (name: string) => Promise<Out>): Promise<Out[]> {
+  const results: Out[] = [];
+  for (let at = 0; at < names.length; at += CONCURRENCY) {
+    results.push(...(await Promise.all(names.slice(at, at + CONCURRENCY).map(load))));
+  }
+  return results;
+}
+
+export function nullIfDenied(error: unknown): null {
+  if (hasCode(error, "PERMISSION_DENIED")) return null;
+  throw error;
+}

@@ -1,0 +1,106 @@
+/**
+ * Submits a task that replaces the pending one with the same debounce key. The marker holds that task's ID. The task keeps
+ * its ID, so the handles of all submissions resolve, and gets a new message.
+ */
+
+import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
+import { decodeJson } from "../../../../client/kv/codec.ts";
+import { timeOfStamp } from "../../../../client/kv/ordered-ids.ts";
+import { patiently } from "../../../../client/session/preliminary-request.ts";
+import { period } from "../../../../shared/arguments/times.ts";
+import type { KeyValue } from "../../../../shared/wire/kv.ts";
+import {
+  type DebounceAttempt,
+  type Debounced,
+  debounced,
+  delayOf,
+  markerKeyOf,
+  writeDebounced,
+} from "../../../storage/debounce.ts";
+import { absentTask, type StoredTask } from "../../format/stage.ts";
+import { encodeJson, type Job } from "../../format/task/record.ts";
+import type { TaskDebounceOptions } from "../../store/options/debounce-options.ts";
+import type { SubmitOptions } from "../../store/options/options.ts";
+import { readTasks } from "../../store/stored-task.ts";
+import type { Receipt, TaskTypeContext } from "../../store/type-context.ts";
+import { dependsOn } from "./dependency-cycles.ts";
+
+/** One call of `submit` with `debounce`. */
+export interface DebouncedSubmission {
+  readonly typeContext: TaskTypeContext;
+  readonly job: Job;
+  readonly options: SubmitOptions & { readonly debounce: TaskDebounceOptions };
+  readonly enqueue: TaskTypeContext["enqueue"];
+  readonly receipt: Receipt | undefined;
+  readonly ctx: OperationContext;
+}
+
+export function submitDebounced(submission: DebouncedSubmission): Promise<Debounced> {
+  const { typeContext, options, ctx } = submission;
+  checkQueueTimeout(options);
+  const write = async (attempt: DebounceAttempt): Promise<Debounced | null> =>
+    await writePending(submission, attempt, await readPending(submission, attempt.marker));
+  if (submission.receipt === undefined) return debounced(typeContext, options, write, ctx);
+  // No later submission can stand in for one with a receipt.
+  return writeDebounced(typeContext.store, markerKeyOf(typeContext.layout, options), { options, write, ctx });
+}
+
+/** @throws QuorateError `INVALID_ARGUMENT` */
+export function checkQueueTimeout(options: DebouncedSubmission["options"]): void {
+  if (options.queueMs !== undefined)
+    period(delayOf(options) + options.queueMs, "tasks.submit", "queueMs plus the delay");
+}
+
+/**
+ * Writes the submission in the place of `pending`, or as a new task. Returns null if a comparison failed.
+ * @param notBefore the earliest due time, in Unix milliseconds
+ */
+export async function writePending(
+  { typeContext, job, options, enqueue, receipt, ctx }: DebouncedSubmission,
+  attempt: DebounceAttempt,
+  pending: StoredTask | null,
+  notBefore?: number,
+): Promise<Debounced | null> {
+  const { deadlines } = typeContext.state;
+  const { maxWaitMs } = options.debounce;
+  const id = pending?.id ?? job.id;
+  const now = Math.ceil(typeContext.store.clock.wallClock());
+  // The ID of a debounced task is generated, so it has the time of the first submission.
+  const latest = maxWaitMs === undefined ? Number.POSITIVE_INFINITY : timeOfStamp(id) + maxWaitMs;
+  const dueMs =
+    (maxWaitMs ?? notBefore) === undefined
+      ? undefined
+      : Math.ceil(Math.max(Math.min(now + attempt.delayMs, latest), notBefore ?? 0, now + 1));
+  const delayMs = dueMs === undefined ? attempt.delayMs : dueMs - now;
+  const deadline = job.queueMs === undefined ? undefined : await deadlines.deadline(delayMs + job.queueMs, ctx);
+  const { compare = [], success = [] } = receipt?.({ id, duplicate: pending !== null }) ?? {};
+  const extraOps = {
+    compare: [attempt.isMarkerUnchanged, ...compare],
+    success: [attempt.putMarker(encodeJson(id)), ...success],
+  };
+  const task = pending ?? absentTask(typeContext, id);
+  try {
+    const isWritten = await enqueue({ ...job, id }, { ...options, delayMs }, { task, deadline, dueMs, extraOps });
+    return isWritten ? { id, isCollapsed: pending !== null } : null;
+  } catch (error) {
+    if (hasCode(error, "LEASE_NOT_FOUND")) deadlines.retire();
+    throw error;
+  }
+}
+
+/** Returns the task that the marker names, if the submission may still replace it. Only `collect` reads its message. */
+export async function readPending(
+  { typeContext, options: { after = [], debounce }, ctx }: DebouncedSubmission,
+  marker: KeyValue | undefined,
+): Promise<StoredTask | null> {
+  if (marker === undefined) return null;
+  return await patiently(typeContext.store, ctx, async () => {
+    const id = String(decodeJson(marker.key, marker.value));
+    const [task] = await readTasks(typeContext, [id], debounce.collect !== undefined, ctx);
+    // The marker and the record are written together. A retry, reschedule or outcome has rewritten the record.
+    if (task?.record.state !== "open" || task.recordKv.modRevision !== marker.modRevision) return null;
+    const isDelayed = task.position === "delay" || task.position === "dependencies";
+    if (!isDelayed || (task.record.dueMs ?? 0) <= typeContext.store.clock.wallClock()) return null;
+    return (await dependsOn(typeContext, after, id, ctx)) ? null : task;
+  });
+}

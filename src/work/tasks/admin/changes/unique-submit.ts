@@ -1,0 +1,126 @@
+/**
+ * Submits a task unless another one holds its unique key. It reads the key's marker and holder, and then writes the task and
+ * a new marker in one transaction that compares the old one. A duplicate only reads, so it needs no capacity in the queue.
+ * With `onConflict: "replace"`, that transaction cancels the holder instead; see `replacement.ts`.
+ */
+
+import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
+import { describeNamed, keyPart } from "../../../../client/kv/names.ts";
+import { comparison } from "../../../../client/kv/requests.ts";
+import { period } from "../../../../shared/arguments/times.ts";
+import type { Compare } from "../../../../shared/wire/kv.ts";
+import { warnIfLasting } from "../../../handlers/retried-errors.ts";
+import { waitsForCapacity } from "../../../queue/store/send-options.ts";
+import { absentTask } from "../../format/stage.ts";
+import type { Job, UniqueKey } from "../../format/task/record.ts";
+import { cancelHolderOp, decodeMarker, holdsKey, type UniqueMarker } from "../../format/unique-marker.ts";
+import type { SubmitOptions } from "../../store/options/options.ts";
+import type { UniqueOptions } from "../../store/options/unique-options.ts";
+import type { Receipt, TaskTypeContext } from "../../store/type-context.ts";
+import { uniqueLookups } from "../../store/unique-lookups.ts";
+import { completeCancellations } from "./cancel.ts";
+import { planReplacement } from "./replacement.ts";
+
+interface UniqueSubmission {
+  readonly typeContext: TaskTypeContext;
+  readonly job: Job;
+  readonly options: SubmitOptions & { readonly unique: UniqueOptions };
+  readonly enqueue: TaskTypeContext["enqueue"];
+  readonly receipt: Receipt | undefined;
+  readonly ctx: OperationContext;
+}
+
+/** Returns the ID of the task that makes this submission a duplicate, or null if it was stored. */
+export async function submitUnique(submission: UniqueSubmission): Promise<string | null> {
+  const { typeContext, options, ctx } = submission;
+  if (options.unique.onConflict !== "replace") return await takeKey(submission);
+  // A client's replacements of one key take turns, so that the last call wins.
+  const [turns, name] = [typeContext.state.uniqueWrites, `replace ${options.unique.key}`];
+  const earlier = turns.get(name);
+  const taking = earlier === undefined ? takeKey(submission) : ctx.race(earlier).then(() => takeKey(submission));
+  const turn: Promise<unknown> = Promise.allSettled([earlier, taking]).then(
+    () => turns.get(name) === turn && turns.delete(name),
+  );
+  turns.set(name, turn);
+  return await taking;
+}
+
+async function takeKey({ typeContext, job, options, enqueue, receipt, ctx }: UniqueSubmission): Promise<string | null> {
+  const { keys, state } = typeContext;
+  const { id, queueMs, delayMs = 0 } = options;
+  if (queueMs !== undefined) period(delayMs + queueMs, "tasks.submit", "queueMs plus delayMs");
+  const unique: UniqueKey = {
+    name: keyPart(options.unique.key, "a unique key"),
+    until: options.unique.until,
+    hasQueueTimeout: queueMs === undefined ? undefined : true,
+    isReplaceable: options.unique.onConflict === "replace" || undefined,
+  };
+  const markerKey = keys.uniqueMarker(unique.name);
+  const { deadlines, uniqueWrites: writes } = state;
+  const lookups = (state.uniqueLookups ??= uniqueLookups(typeContext));
+  // A call that fails on a full queue must not wait behind one that waits for capacity.
+  const writeName = `${waitsForCapacity(options)} ${unique.name}`;
+  let queueFull: unknown;
+
+  const write = async (
+    conditions: readonly Compare[],
+    holder: UniqueMarker | null,
+    fields?: Partial<UniqueKey>,
+  ): Promise<boolean> => {
+    try {
+      const deadline = queueMs === undefined ? undefined : await deadlines.deadline(delayMs + queueMs, ctx);
+      const task = absentTask(typeContext, job.id, id !== undefined);
+      const { compare = [], success = [] } = receipt?.({ id: job.id, duplicate: false }) ?? {};
+      const extraOps = {
+        compare: [...conditions, ...compare],
+        success: holder === null ? success : [cancelHolderOp(keys, holder), ...success],
+      };
+      const submitting = { task, deadline, needsNoCapacity: holder !== null, extraOps };
+      return await enqueue({ ...job, unique: { ...unique, ...fields } }, options, submitting);
+    } catch (error) {
+      // The task that has filled the queue may hold this key.
+      if (hasCode(error, "QUEUE_FULL") && !ctx.isDone) queueFull = error;
+      else if (hasCode(error, "LEASE_NOT_FOUND") && queueMs !== undefined) deadlines.retire();
+      else throw error;
+      return false;
+    }
+  };
+
+  for (;;) {
+    const found = await lookups.read({ markerKey, id }, ctx);
+    if (id !== undefined && found.has(keys.record(id))) return id;
+    const marker = decodeMarker(found.get(markerKey));
+    const holder = marker !== null && holdsKey(typeContext, marker, found) ? marker : null;
+    if (holder !== null && unique.isReplaceable !== true) return holder.id;
+    if (holder === null && queueFull !== undefined) throw queueFull;
+    const record = holder === null ? undefined : found.get(keys.record(holder.id));
+    const plan = holder && record && (await planReplacement(typeContext, holder.id, record, ctx));
+    // A replacement needs no capacity, so it does not wait behind a call that may.
+    const earlier = holder === null ? writes.get(writeName) : undefined;
+    if (earlier !== undefined) {
+      await ctx.race(earlier);
+      continue;
+    }
+    const isMarkerUnchanged = comparison(markerKey, { modRevision: found.get(markerKey)?.modRevision ?? 0 });
+    const writing = write([isMarkerUnchanged, ...(plan?.compare ?? [])], holder, plan?.fields);
+    const forget = (): boolean => writes.delete(writeName);
+    if (holder === null) writes.set(writeName, writing.then(forget, forget));
+    if (!(await writing)) continue;
+    if (holder !== null) await finishReplaced(typeContext, holder.id, ctx);
+    return null;
+  }
+}
+
+/** The submission has succeeded. If this fails, a worker of the type finishes the replaced task. */
+async function finishReplaced(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<void> {
+  await completeCancellations(typeContext, [id], ctx).catch((error: unknown) => {
+    // A task's workers may write its children's types, even if this client may not.
+    if (ctx.isDone || hasCode(error, "PERMISSION_DENIED")) return;
+    warnIfLasting(
+      typeContext.store.clock,
+      describeNamed("task type", typeContext.type),
+      "finish a replaced task",
+      error,
+    );
+  });
+}

@@ -1,0 +1,144 @@
+/** Finds the failed children that `retryFailed` leaves alone, because their parents may have replaced or undone their work. */
+
+import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
+import { readKeys } from "../../../../client/kv/multi-read.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
+import { batchesOf } from "../../../storage/bulk.ts";
+import type { Wording } from "../../format/advice.ts";
+import { keysOf } from "../../format/child-outcome.ts";
+import { decodeItem, PATHS, type Step } from "../../format/steps/step-format.ts";
+import { cancels, decodeHistory, decodeRecord } from "../../format/task/format.ts";
+import { memberOf } from "../../format/task/group-format.ts";
+import type { History } from "../../format/task/record.ts";
+import { readHead } from "../../store/steps/groups.ts";
+import { TASKS_PER_CHANGE } from "../../store/stored-task.ts";
+import type { TaskTypeContext } from "../../store/type-context.ts";
+import { wordingOf } from "../changes/client-wording.ts";
+import { cancelAllWithDescendants } from "./cancel-descendants.ts";
+import type { FailedTask } from "./failed-task.ts";
+
+/** The skipped children of one call. They are reported together when it ends. */
+export class AbandonedChildren implements Disposable {
+  readonly #typeContext: TaskTypeContext;
+  readonly #say: Wording;
+  #count = 0;
+  #first: { readonly id: string; readonly reason: string } | undefined;
+
+  constructor(typeContext: TaskTypeContext, say: Wording = wordingOf(typeContext.store.clock)) {
+    this.#typeContext = typeContext;
+    this.#say = say;
+  }
+
+  /** Returns true, and counts the task, if it must not be retried. */
+  async skips({ id, history }: FailedTask, ctx: OperationContext): Promise<boolean> {
+    // Its retry only repeats its failed cleanup steps.
+    if (history.isCancelled === true) return false;
+    const reason = await whyAbandoned(this.#typeContext, id, history, ctx);
+    if (reason === null) return false;
+    this.#count += 1;
+    this.#first ??= { id, reason };
+    return true;
+  }
+
+  /**
+   * Cancels the retried children whose parent was cancelled since `skips`. That cancellation may have found them still
+   * failed. It changes the parent before it looks for children, so it sees the retry, or this call sees it.
+   */
+  async cancelOrphans(retried: readonly FailedTask[], ctx: OperationContext): Promise<void> {
+    const typeContext = this.#typeContext;
+    const families = Map.groupBy(
+      retried.filter(({ history }) => history.isCancelled !== true),
+      ({ id, history: { parent } }) => (parent ? keysOf(parent).record(parent.id) : memberOf(id)?.group),
+    );
+    families.delete(undefined);
+    const orphansIn = async (family: readonly FailedTask[]): Promise<string[]> => {
+      const [first] = family;
+      // Only a cancellation abandons a spawned child.
+      const reason = first && (await whyAbandoned(typeContext, first.id, { ...first.history, isSpawned: true }, ctx));
+      return reason ? family.map(({ id }) => id) : [];
+    };
+    const orphans = (await Promise.all(Array.from(families.values(), orphansIn))).flat();
+    for (const batch of batchesOf(orphans, TASKS_PER_CHANGE)) {
+      await cancelAllWithDescendants(
+        typeContext,
+        batch,
+        () => true,
+        ctx,
+        async (task) => task,
+      );
+    }
+  }
+
+  [Symbol.dispose](): void {
+    if (this.#first === undefined) return;
+    const [{ type, store }, { id, reason }] = [this.#typeContext, this.#first];
+    const skipped = this.#count === 1 ? "1 failed child was" : `${this.#count} failed children were`;
+    logOf(store.clock).warn(
+      `task ${JSON.stringify(type)}: ${skipped} not retried, because a parent may have replaced or undone that work. ` +
+        `For the task ${id}, ${reason}. To run it anyway, use ${this.#say.remedy({ action: "retry", type, id })}. ` +
+        "To run them all, set includeAbandoned: true, or add --include-abandoned to the command",
+      "QUORATE_RETRY_REFUSED",
+      { taskType: type },
+    );
+  }
+}
+
+/** Returns null if the task is no child, or if its retry is still of use. */
+export async function whyAbandoned(
+  typeContext: TaskTypeContext,
+  id: string,
+  { parent, isSpawned }: History,
+  ctx: OperationContext,
+): Promise<string | null> {
+  if (parent === undefined) return await whyGroupAbandoned(typeContext, memberOf(id)?.group, ctx);
+  const subject = `its parent ${parent.id} of type ${JSON.stringify(parent.type)}`;
+  const cancelled = `${subject} was cancelled`;
+  const unlessSpawned = (state: string): string | null => (isSpawned ? null : `${subject} ${state}`);
+  const keys = keysOf(parent);
+  const root = keys.steps(parent.id);
+  const wanted = [
+    keys.record(parent.id),
+    keys.history("failed", parent.id),
+    keys.cancellation(parent.id),
+    root + PATHS.callOf(id),
+    root + PATHS.outcome(id),
+  ];
+  try {
+    const found = await readKeys(typeContext.store, wanted, ctx);
+    const [stored, failure, cancellation, call, outcome] = wanted.map((key) => found.get(key));
+    if (stored === undefined) return unlessSpawned("no longer exists");
+    const record = decodeRecord(stored.key, stored.value);
+    if (record.state === "cancelled") return cancelled;
+    if (record.state === "done") return unlessSpawned("is done");
+    if (record.state === "failed") {
+      const history = decodeHistory(failure);
+      if (history.isCancelled === true) return cancelled;
+      // The child's failure may have passed through several parents, to one that has handled it.
+      const reason = isSpawned ? null : await whyAbandoned(typeContext, parent.id, history, ctx);
+      return reason && `${subject} has failed, and ${reason}`;
+    }
+    if (cancels(cancellation?.value, record.messageId)) return cancelled;
+    const step = call && decodeItem<Step>(call.key, call.value);
+    if (step?.child?.id !== id || step.state === "reset") return unlessSpawned("has continued without it");
+    return step.state === "waiting" && outcome === undefined ? null : unlessSpawned("already has its failure");
+  } catch (error) {
+    if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
+    return unlessSpawned(`cannot be read (${(error as Error).message})`);
+  }
+}
+
+/**
+ * Like a spawned child, the member of a group is of use unless its parent was cancelled, or has cancelled the group.
+ * @param typeContext that of the members
+ */
+export async function whyGroupAbandoned(
+  typeContext: TaskTypeContext,
+  group: string | undefined,
+  ctx: OperationContext,
+): Promise<string | null> {
+  const head = group === undefined ? undefined : await readHead(typeContext, group, ctx);
+  if (group === undefined || head === undefined) return null;
+  const { parent, isCancelled } = head;
+  if (isCancelled) return `its parent ${parent.id} of type ${JSON.stringify(parent.type)} has cancelled the group`;
+  return await whyAbandoned(typeContext, group, { parent, isSpawned: true }, ctx);
+}

@@ -1,0 +1,37 @@
+/** Runs `deleteStaleLabels` in one worker of a type, soon after its start and then daily. Without labels, that is one read. */
+
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import type { Scheduled } from "../../../environment.ts";
+import type { FleetView } from "../../queue/fleet/fleet-view.ts";
+import { CheckLoop } from "../store/check-loop.ts";
+import type { Service } from "../store/service.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { deleteStaleLabels } from "./stale-labels.ts";
+
+/** The delay of the first sweep. A worker that is not first looks again this often. */
+const FIRST_MS = 600_000;
+const SWEEP_MS = 86_400_000;
+
+export function startLabelSweeping(typeContext: TaskTypeContext, fleet: FleetView): Service {
+  let timer: Scheduled | undefined;
+  const schedule = (ms: number): void => {
+    timer = typeContext.store.clock.after(ms, () => {
+      const isFirst = fleet.delayFor("trim", "labels") === 0;
+      if (isFirst) loop.notify("");
+      schedule(isFirst ? SWEEP_MS : FIRST_MS);
+    });
+    timer.deferrable?.({ unchangedMs: ms });
+  };
+  const check = async (_: string, ctx: OperationContext): Promise<boolean> => {
+    await deleteStaleLabels(typeContext, typeContext.keys.allLabelled, ctx);
+    return false;
+  };
+  const loop = new CheckLoop(typeContext, "delete the labels of removed tasks", check, { isBackground: true });
+  schedule(FIRST_MS);
+  return {
+    close(): void {
+      loop.close();
+      timer?.cancel();
+    },
+  };
+}

@@ -1,0 +1,112 @@
+/**
+ * Reads the results of a group's done members, a page at a time.
+ *
+ * Members are numbered without gaps, and each that is not done has a key that outlasts it. So a number that has neither
+ * a record nor such a key is a done member that has expired. A member without a record cannot be retried, so that test
+ * needs no snapshot.
+ */
+
+import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
+import { readNamed } from "../../../../client/kv/multi-read.ts";
+import { textOfPart } from "../../../../client/kv/names.ts";
+import { getOp } from "../../../../client/kv/requests.ts";
+import { scanValues } from "../../../../client/kv/value-scan.ts";
+import { GrpcStatus, QuorateError } from "../../../../errors.ts";
+import { resultNotStored } from "../../../../shared/arguments/result.ts";
+import { batchesOf } from "../../../storage/bulk.ts";
+import { decodeRecord } from "../../format/task/format.ts";
+import { groupNameOf, idOfMember, MEMBER_STATES, memberAt, memberOf } from "../../format/task/group-format.ts";
+import type { FinishedRecord } from "../../format/task/record.ts";
+import { readResult } from "../outcome.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+import { readHead } from "./groups.ts";
+
+/** A done member of a group. */
+export interface GroupResult<Out> {
+  readonly id: string;
+  readonly result: Out;
+}
+
+/** The numbers from `from` to just before `to`. */
+type Gap = readonly [from: number, to: number];
+
+/** Each takes three reads, and etcd allows 128 operations in a transaction. */
+const GAPS_PER_READ = 40;
+
+/**
+ * @param typeContext that of the members
+ * @throws QuorateError `TASK_UNKNOWN`, `RESULT_NOT_STORED`
+ */
+export async function* readResults(
+  typeContext: TaskTypeContext,
+  group: string,
+  ctx: OperationContext,
+): AsyncGenerator<GroupResult<unknown>, void, undefined> {
+  const { store, keys } = typeContext;
+  const end = 1 + ((await readHead(typeContext, group, ctx))?.count ?? 0);
+  if (end === 1) return;
+  const recordAt = (number: number): string => keys.record(idOfMember(memberAt(group, number)));
+  const nextRead = (): ReturnType<OperationContext["callOptions"]> => {
+    ctx.throwIfDone();
+    return ctx.callOptions();
+  };
+  let next = 1;
+  for await (const { kvs } of scanValues(store, { key: recordAt(1), rangeEnd: recordAt(end) }, {}, nextRead)) {
+    const gaps: Gap[] = [];
+    const found = kvs.flatMap(({ key, value }) => {
+      const id = textOfPart(key.slice(keys.records.length));
+      const member = memberOf(id);
+      if (member === undefined) return [];
+      const number = Number(member.number);
+      if (number > next) gaps.push([next, number]);
+      next = number + 1;
+      return [{ id, record: decodeRecord(key, value) }];
+    });
+    await refuseExpired(typeContext, group, gaps, ctx);
+    for (const { id, record } of found) {
+      if (record.state === "done") yield { id, result: await resultOf(typeContext, group, id, record, ctx) };
+    }
+  }
+  if (next < end) await refuseExpired(typeContext, group, [[next, end]], ctx);
+}
+
+async function resultOf(
+  { store, keys, codec, type }: TaskTypeContext,
+  group: string,
+  id: string,
+  record: Extract<FinishedRecord, { readonly state: "done" }>,
+  ctx: OperationContext,
+): Promise<unknown> {
+  const stored = await readResult(store, keys, id, record, ctx.callOptions()).catch((error: unknown) => {
+    throw hasCode(error, "TASK_UNKNOWN") ? expired(type, group) : error;
+  });
+  const description = `the result of task ${id}`;
+  if ("problem" in stored) throw resultNotStored(description, stored);
+  return await codec.read(stored.result, description);
+}
+
+async function refuseExpired(
+  { store, keys, type }: TaskTypeContext,
+  group: string,
+  gaps: readonly Gap[],
+  ctx: OperationContext,
+): Promise<void> {
+  for (const batch of batchesOf(gaps, GAPS_PER_READ)) {
+    const reads = batch.flatMap(([from, to]) =>
+      MEMBER_STATES.map((state) => {
+        const keyAt = (number: number): string => keys.members(group, state) + memberAt(group, number).number;
+        return getOp(keyAt(from), { rangeEnd: keyAt(to), countOnly: true });
+      }),
+    );
+    const { counts } = await readNamed(store, { counts: reads }, ctx);
+    const notDone = counts.reduce((sum, { count }) => sum + count, 0);
+    if (notDone < batch.reduce((sum, [from, to]) => sum + to - from, 0)) throw expired(type, group);
+  }
+}
+
+function expired(type: string, group: string): QuorateError {
+  const message =
+    `the results of the group ${JSON.stringify(groupNameOf(group))} are incomplete, because a done member has expired or was deleted: ` +
+    `raise keepMs or keepLatest of the type ${JSON.stringify(type)}, or let the members write their results to your database`;
+  return new QuorateError("TASK_UNKNOWN", GrpcStatus.notFound, message);
+}

@@ -1,0 +1,74 @@
+import type { Store } from "../../../client/connection/store.ts";
+import type { Layout } from "../../queue/store/layout.ts";
+import type { ExtraOps } from "../../queue/store/new-message.ts";
+import type { StoredSettings } from "../../queue/store/stored-settings.ts";
+import type { WaitingSubmissions } from "../../storage/debounce.ts";
+import type { Deadline } from "../format/events.ts";
+import type { Task } from "../format/stage.ts";
+import type { TaskKeys } from "../format/task/keys.ts";
+import type { Job } from "../format/task/record.ts";
+import type { RelayedSubmission } from "../format/task/sending-task.ts";
+import type { ErrorCatalog } from "./options/error-catalog.ts";
+import type { KeyLimits, SubmitOptions } from "./options/options.ts";
+import type { MessageSchemas } from "./options/schema.ts";
+import type { ResultLeases } from "./result-leases.ts";
+import type { TaskCodec } from "./task-codec.ts";
+import type { TaskTypeState } from "./type-state.ts";
+
+/** The keys, options and services of one handle of a task type. */
+export interface TaskTypeContext {
+  readonly type: string;
+  readonly store: Store;
+  readonly layout: Layout;
+  readonly keys: TaskKeys;
+  readonly codec: TaskCodec;
+  /** This handle's option. */
+  readonly perKey?: KeyLimits | undefined;
+  readonly messageSchemas: MessageSchemas | undefined;
+  /** For senders: `messageSchemas`, or else those that this client has last given the type. */
+  readonly knownMessageSchemas: () => MessageSchemas | undefined;
+  readonly errors: ErrorCatalog;
+  /** Returns the option `errors` of any task type, if this client has given it stable names. */
+  readonly namedErrorsOf: (type: string) => ErrorCatalog | undefined;
+  readonly settings: StoredSettings;
+  readonly debounces: WaitingSubmissions;
+  /** The leases that retain the outcomes of finished tasks for `keepMs`. */
+  readonly resultLeases: ResultLeases;
+  readonly state: TaskTypeState;
+  /** Returns the state of any task type. */
+  readonly stateOf: (type: string) => TaskTypeState;
+  /** Returns the context of any task type, with the options that this client has given it. */
+  readonly otherType: (type: string) => TaskTypeContext;
+  /** For writes other than submissions; see `SecretCheck.beforeUse`. */
+  readonly checkSecrets: () => Promise<void> | undefined;
+  /** Validates an input. The returned function submits it with other writes, or returns false if its ID is in use. */
+  readonly prepareSubmit: (
+    input: unknown,
+  ) => Promise<(options: SubmitOptions, success: ExtraOps["success"]) => Promise<boolean>>;
+  /** Writes a task's message and open record. Returns false if a comparison failed. */
+  readonly enqueue: (job: Job, options: SubmitOptions, submitting: Submitting) => Promise<boolean>;
+}
+
+/** Returns the writes by which a submission with `debounce` or `unique` records that it has taken effect. */
+export type Receipt = (outcome: RelayedSubmission) => Required<Pick<ExtraOps, "compare" | "success">>;
+
+/** What a submission replaces, and what it commits with. */
+export interface Submitting {
+  /** An absent task, a failed one that is retried, or a pending one that is debounced. */
+  readonly task: Task;
+  readonly deadline?: Deadline | undefined;
+  /** See `Submission`. */
+  readonly isCancelled?: boolean | undefined;
+  /** The due time that a retried task keeps, in Unix milliseconds. */
+  readonly dueMs?: number | undefined;
+  /** Set if it cancels another task, whose place in the queue it takes. */
+  readonly needsNoCapacity?: boolean | undefined;
+  readonly extraOps: ExtraOps & {
+    /** Set by a relay, whose input has been checked and is in the store already. */
+    readonly receipt?: Receipt;
+    /** The encryption mark does not refuse an input that the store already has, such as a schedule's. */
+    readonly isInputStored?: true;
+    /** See `Job`. */
+    readonly scheduledAt?: number;
+  };
+}

@@ -1,0 +1,46 @@
+/**
+ * Reads the markers of unique keys, and the keys of their tasks. Concurrent lookups share requests and resolve in order.
+ */
+
+import type { Store } from "../../../client/connection/store.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { readKeys } from "../../../client/kv/multi-read.ts";
+import { patiently } from "../../../client/session/preliminary-request.ts";
+import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import { SharedReads } from "../../storage/shared-reads.ts";
+import type { KeySpace } from "../format/stage.ts";
+import { decodeMarker, holderKeys } from "../format/unique-marker.ts";
+
+/** Each takes up to five reads, and etcd allows 128 operations in a transaction. */
+const LOOKUPS_PER_READ = 25;
+
+type Found = ReadonlyMap<ByteString, KeyValue>;
+
+type TypeKeys = KeySpace & { readonly store: Store };
+
+interface Lookup {
+  readonly markerKey: ByteString;
+  readonly id: string | undefined;
+}
+
+/** A read returns the marker, its `holderKeys` and the record of the task `id`, as far as they exist. */
+export type UniqueLookups = SharedReads<Lookup, Found>;
+
+export function uniqueLookups(typeContext: TypeKeys): UniqueLookups {
+  const { store } = typeContext;
+  return new SharedReads(store.clock, { maxWeight: LOOKUPS_PER_READ, maxInFlight: 1 }, async (batch, ctx) => {
+    const found = await patiently(store, ctx, () => readBatch(typeContext, batch, ctx));
+    return batch.map(() => found);
+  });
+}
+
+async function readBatch(typeContext: TypeKeys, batch: readonly Lookup[], ctx: OperationContext): Promise<Found> {
+  const { store, keys } = typeContext;
+  const markers = await readKeys(store, [...new Set(batch.map(({ markerKey }) => markerKey))], ctx);
+  const holders = [...markers.values()].flatMap((kv) => decodeMarker(kv) ?? []);
+  const reads = [
+    ...holders.flatMap((marker) => holderKeys(typeContext, marker)),
+    ...batch.flatMap(({ id }) => (id === undefined ? [] : [keys.record(id)])),
+  ];
+  return reads.length === 0 ? markers : new Map([...markers, ...(await readKeys(store, reads, ctx))]);
+}

@@ -1,0 +1,136 @@
+/**
+ * Makes a submission with `debounce` or `unique` from an SQL transaction, whose writes cannot depend on the store. As for
+ * `tx.send` (`sending-tasks.ts`), the transaction submits a relay: a task of the type `<type>/tx.submit`, which the workers
+ * of `<type>` run in the order of its key. The real submission also writes the relay's checkpoint, under its claim, and so
+ * takes effect exactly once.
+ */
+
+import { parseStoredText, storedText } from "../../client/codec/serialize.ts";
+import { messageOf } from "../../client/context/error-message.ts";
+import { hasCode } from "../../client/context/operation-context.ts";
+import type { Staging } from "../../client/kv/staging.ts";
+import { period } from "../../shared/arguments/times.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
+import { NonRetryableError } from "../handlers/non-retryable.ts";
+import type { Job } from "./format/task/record.ts";
+import { type RelayedSubmission, receiptOp, relayKeyOf } from "./format/task/sending-task.ts";
+import type { TaskHandle } from "./handle.ts";
+import { olderWorkerCheck } from "./legacy/relayless-workers.ts";
+import type { RunningTask } from "./run/workflow-context.ts";
+import type { SubmitOptions } from "./store/options/options.ts";
+import { StoredInput } from "./store/task-codec.ts";
+import type { Receipt, Submitting, TaskTypeContext } from "./store/type-context.ts";
+import type { Attempt } from "./worker/attempt/attempt.ts";
+import { attemptOf } from "./worker/attempt/handler-context.ts";
+
+/** The input of a relay. */
+export interface RelayInput {
+  /** The text of the stored input, as its type has encoded and encrypted it. It is empty for `undefined`. */
+  readonly value: string;
+  readonly options: SubmitOptions;
+  /** When the `delayMs` of the call ends, in Unix milliseconds. */
+  readonly dueMs?: number;
+}
+
+/** A transaction that can submit relays. */
+export interface RelayStaging extends Staging {
+  readonly relay?: (prepare: () => Promise<Relay>) => Promise<TaskHandle<RelayedSubmission>>;
+}
+
+export interface Relay {
+  readonly input: RelayInput;
+  readonly options: SubmitOptions;
+}
+
+type Progress = "submitting" | RelayedSubmission;
+type RelayHandler = (input: RelayInput, task: RunningTask<Progress>) => Promise<RelayedSubmission>;
+type Submit = (
+  input: StoredInput,
+  options: SubmitOptions,
+  extraOps: Submitting["extraOps"],
+) => Promise<RelayedSubmission>;
+
+const CALL = "tx.submit";
+const SUBMIT_TIMEOUT_MS = 10_000;
+const REPORTED_MS = 60_000;
+
+/** Whether a submission in an SQL transaction needs a relay. The options need not be valid. */
+export function needsRelay(options: SubmitOptions | undefined): boolean {
+  return Boolean(options?.debounce) || Boolean(options?.unique);
+}
+
+/**
+ * @param checked valid options, with the `delayMs` of any `runAt`
+ * @throws QuorateError `INVALID_ARGUMENT`, `ENCRYPTION_KEY_MISSING`
+ */
+export async function relayOf(target: TaskTypeContext, job: Job, checked: SubmitOptions): Promise<Relay> {
+  const { signal, timeoutMs, delayMs = 0, runAt, after, ...rest } = checked;
+  const { debounce, unique, queueMs } = rest;
+  if (queueMs !== undefined)
+    period(Math.max(delayMs, debounce?.windowMs ?? 0) + queueMs, CALL, "queueMs plus the delay");
+  const options: SubmitOptions = {
+    ...rest,
+    ...(job.attempts !== undefined && { attempts: job.attempts }),
+    ...(delayMs > 0 && runAt && { runAt }),
+    ...(after && { after: after.map(({ type, id }) => ({ type, id })) }),
+  };
+  if (target.codec.cipher.encryption === undefined) await target.settings.verifyStagedPlaintext();
+  // An open SQL transaction must not wait for another connection.
+  void target.checkSecrets();
+  const dueMs = delayMs > 0 && runAt === undefined ? target.store.clock.wallClock() + delayMs : undefined;
+  const key = unique === undefined ? relayKeyOf("debounce", debounce?.key ?? "") : relayKeyOf("unique", unique.key);
+  return {
+    input: {
+      value: job.input === undefined ? "" : storedText(job.input),
+      options,
+      ...(dueMs !== undefined && { dueMs }),
+    },
+    options: {
+      key,
+      ...(job.labels && { labels: job.labels }),
+      ...(signal && { signal }),
+      ...(timeoutMs !== undefined && { timeoutMs }),
+    },
+  };
+}
+
+export function relayHandlerOf(target: TaskTypeContext, relays: TaskTypeContext, submit: Submit): RelayHandler {
+  const checkWorkers = olderWorkerCheck(target, relays);
+  target.state.submittingHandler ??= ((input, task) => {
+    if (input?.options?.unique?.onConflict === "replace") checkWorkers();
+    return relay(relays, submit, input, task);
+  }) satisfies RelayHandler;
+  return target.state.submittingHandler as RelayHandler;
+}
+
+async function relay(
+  relays: TaskTypeContext,
+  submit: Submit,
+  input: RelayInput,
+  task: RunningTask<Progress>,
+): Promise<RelayedSubmission> {
+  if (task.state !== null && task.state !== "submitting") return task.state;
+  if (typeof input?.value !== "string" || !needsRelay(input.options))
+    throw new NonRetryableError(`only ${CALL}() can submit tasks of this type: remove this one`);
+  // This counts the attempt, so that the next one reads the checkpoint, and the task's end deletes it.
+  if (task.state === null) await task.checkpoint("submitting");
+  const compare = [(attemptOf(task) as Attempt<Progress>).delivery.claim.condition];
+  const receipt: Receipt = (outcome) => ({ compare, success: [receiptOp(relays.keys, task.id, outcome)] });
+  const stored = new StoredInput(input.value === "" ? undefined : parseStoredText(input.value));
+  const { clock } = relays.store;
+  const delay = input.dueMs !== undefined && { delayMs: Math.max(0, Math.ceil(input.dueMs - clock.wallClock())) };
+  const options = { ...input.options, ...delay, signal: task.signal, timeoutMs: SUBMIT_TIMEOUT_MS };
+  try {
+    const { id, duplicate } = await submit(stored, options, { success: [], receipt });
+    return { id, duplicate };
+  } catch (error) {
+    const isLate = clock.wallClock() - task.info().submittedAt >= REPORTED_MS;
+    if (isLate && !task.signal.aborted && !hasCode(error, "INVALID_ARGUMENT")) {
+      const problem = `${CALL}: a submission is retried without limit, and later ones of its key wait for it`;
+      const remedy = `fix the cause, or cancel the task ${JSON.stringify(task.id)} of type ${JSON.stringify(relays.type)}`;
+      const fields = { taskType: relays.type, taskId: task.id };
+      logOf(clock).warnOnce(`${problem} (${remedy}): ${messageOf(error)}`, "QUORATE_NO_PROGRESS", relays.type, fields);
+    }
+    throw error;
+  }
+}
