@@ -8,7 +8,7 @@ import { availableParallelism, loadavg } from "node:os";
 import { fileURLToPath } from "node:url";
 import { parseArgs } from "node:util";
 import { connect, type RunningTask } from "../src/index.ts";
-import { isolated } from "../src/isolated/index.ts";
+import { isolated } from "../src/integrations/isolated/index.ts";
 import { DURABLE, REDIS, RedisServer } from "../test/backends/redis/server.ts";
 import { missing } from "../test/support/programs.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";

@@ -17,7 +17,7 @@ import {
 } from "@opentelemetry/sdk-metrics";
 import { setMonitorSink } from "../src/client/telemetry/meter.ts";
 import { start } from "../src/index.ts";
-import { createMonitor } from "../src/monitoring/index.ts";
+import { createMonitor } from "../src/integrations/monitoring/index.ts";
 import { parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { median, medianInterval } from "./median.ts";

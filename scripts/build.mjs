@@ -7,7 +7,7 @@
 import { spawnSync } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { join, posix } from "node:path";
-import { openApiDocument } from "../src/http/api/openapi.ts";
+import { openApiDocument } from "../src/integrations/http/api/openapi.ts";
 import { bundle } from "./package/bundle.mjs";
 import { licenseNotices } from "./package/licenses.mjs";
 import { libraryEntries, root } from "./package/project.mjs";

@@ -129,7 +129,7 @@ function rules() {
       { dependencyTypes: ["npm-peer"], dependencyTypesNot: ["type-only", "type-import"], pathNot: NEST },
     ),
     // Only Nest applications load quorate/nestjs, and its decorators need Nest at import time.
-    forbidden("peer-package", { path: "^src/(?!nestjs/)" }, { path: NEST }),
+    forbidden("peer-package", { path: "^src/(?!integrations/nestjs/)" }, { path: NEST }),
     forbidden(
       "client-to-server",
       { path: "^src/(client/(?!api/)|work/|transactions/|backends/)", pathNot: TEST_CODE },

@@ -106,9 +106,9 @@ const VIOLATIONS = [
     "layer 3",
   ],
   ["layer 0 importing a module", "src/errors.ts", 'import "./shared/wire/kv.ts";', "layer 0"],
-  ["a module importing the entry point", "src/monitoring/a.ts", 'import "../index.ts";', "layer 9"],
+  ["a module importing the entry point", "src/integrations/monitoring/a.ts", 'import "../index.ts";', "layer 9"],
   ["the CLI importing the code of the entry point", "src/cli/main.ts", 'import "../index.ts";', "entry-point-code"],
-  ...["cli", "dashboard", "http"].map((frontEnd) => [
+  ...["cli", "dashboard", "integrations/http"].map((frontEnd) => [
     `${frontEnd} importing a type from inside work/`,
     `src/${frontEnd}/a.ts`,
     'import type { T } from "../client/work/tasks/tasks.ts";',
@@ -190,9 +190,10 @@ test("reports a folder of tasks/ without a layer", async () => {
 });
 
 test("reports a front end that reaches a type's keys through a handle", async () => {
-  assert.deepEqual(await problemsWith({ "src/http/a.ts": "export const keysOf = (h) => h.typeContext.keys;" }), [
-    "src/http/a.ts: it uses typeContext; move that code to src/work/operations/",
-  ]);
+  assert.deepEqual(
+    await problemsWith({ "src/integrations/http/a.ts": "export const keysOf = (h) => h.typeContext.keys;" }),
+    ["src/integrations/http/a.ts: it uses typeContext; move that code to src/work/operations/"],
+  );
 });
 
 test("work/ has at most five entry files", () => assert.ok(WORK_ENTRIES.length <= 5));

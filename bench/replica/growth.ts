@@ -1,7 +1,7 @@
 /** Measures one map key and one counter after a year in which each site starts a new client daily, and writes both. */
 import assert from "node:assert/strict";
 import type * as Main from "../../src/index.ts";
-import type * as Replicas from "../../src/replica/index.ts";
+import type * as Replicas from "../../src/integrations/merging/index.ts";
 import { median } from "../median.ts";
 import { formatNumber, table } from "../table.ts";
 import { randomText } from "./programs/job.ts";

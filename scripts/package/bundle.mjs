@@ -70,7 +70,7 @@ export async function bundle(dist) {
     codeSplitting: false,
     comments: false,
   });
-  const child = await compile(["isolated/child/main"], [], script);
+  const child = await compile(["integrations/isolated/child/main"], [], script);
   const app = await buildApp();
   const plugins = () => [
     ...serverPlugins(),

@@ -25,7 +25,7 @@ export function inlineBcrypt(script) {
 /** Embeds the script that the child processes of quorate/isolated run. */
 export function inlineChild(script) {
   const code = `export const CHILD_SCRIPT = ${JSON.stringify(script)};`;
-  return replaceModule("inline-child", "isolated/child-script.ts", "CHILD_SCRIPT", code);
+  return replaceModule("inline-child", "integrations/isolated/child-script.ts", "CHILD_SCRIPT", code);
 }
 
 /** Replaces the module that builds the dashboard's browser application with a module that embeds the built assets. */

@@ -2,8 +2,8 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import { backendOfUrl } from "../client/connection/backend-schemes.ts";
 import { CONNECT_STORE } from "../client/connection/connect-store.ts";
 import { parseEndpoints } from "../client/connection/grpc/endpoint.ts";
-import { type EncryptionKey, encrypted } from "../encryption/index.ts";
 import type { ConnectStoreOptions, Quorate } from "../index.ts";
+import { type EncryptionKey, encrypted } from "../integrations/encryption/index.ts";
 import { checkOptions, invalidArgument, nested, rule, type Spec, STRICT } from "../shared/arguments/check.ts";
 
 import * as is from "../shared/arguments/rules.ts";

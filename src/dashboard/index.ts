@@ -4,5 +4,5 @@
  * @packageDocumentation
  */
 
-export type { EncryptionKey } from "../encryption/index.ts";
+export type { EncryptionKey } from "../integrations/encryption/index.ts";
 export { createDashboard, type Dashboard, type DashboardOptions } from "./handler.ts";

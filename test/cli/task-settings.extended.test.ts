@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
-import { taskApi } from "../../src/http/index.ts";
+import { taskApi } from "../../src/integrations/http/index.ts";
 import { CHROMIUM, launchBrowser, openPage } from "../integrations/dashboard/browser.ts";
 import { startDashboard, WAITING } from "../integrations/dashboard/fixture.ts";
 import { eventually } from "../support/eventually.ts";

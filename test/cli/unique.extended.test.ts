@@ -1,8 +1,8 @@
 /** Tests unique keys on a real member, through the CLI and the HTTP API. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { taskApi } from "../../src/http/index.ts";
 import { connect } from "../../src/index.ts";
+import { taskApi } from "../../src/integrations/http/index.ts";
 import { CURRENT } from "../upgrades/releases.ts";
 import { Server } from "../upgrades/server.ts";
 import { quorate } from "./command.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { getLock, listLocks } from "../../src/dashboard/routes/locks.ts";
 import { getOverview } from "../../src/dashboard/routes/overview.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
-import { createMonitor } from "../../src/monitoring/index.ts";
+import { createMonitor } from "../../src/integrations/monitoring/index.ts";
 import { Fleet, TTL_MS, untilAborted } from "./partition-fleet.ts";
 
 process.removeAllListeners("warning");

@@ -6,8 +6,8 @@ import { runInNewContext } from "node:vm";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { decodeBody, encodeBody } from "../../src/client/drivers/messages/encoding.ts";
 import { json } from "../../src/core.ts";
-import { encrypted } from "../../src/encryption/index.ts";
-import { replica } from "../../src/replica/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
+import { replica } from "../../src/integrations/merging/index.ts";
 import { captureWarnings } from "../manual/arguments/support.ts";
 import { addClient } from "./program.ts";
 

@@ -5,7 +5,7 @@ import { z } from "zod";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { json } from "../../src/client/kv/codec.ts";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { addClient, type TestClient } from "./program.ts";
 
 const collecting = (maxItems = 100, others = {}) => ({

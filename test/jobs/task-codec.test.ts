@@ -6,7 +6,7 @@ import { z } from "zod";
 import { structured } from "../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { json, NonRetryableError } from "../../src/core.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { readable } from "../../src/work/tasks/readable.ts";
 import { captureWarnings } from "../manual/arguments/support.ts";
 import { addClient } from "./program.ts";

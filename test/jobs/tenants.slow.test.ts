@@ -1,7 +1,7 @@
 /** Runnable tasks, paused keys and backlog limits, with many keys in one type. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { createMonitor } from "../../src/monitoring/index.ts";
+import { createMonitor } from "../../src/integrations/monitoring/index.ts";
 import { setUp } from "../workflows/fixture.ts";
 import { addClient } from "./program.ts";
 

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NonRetryableError, UnavailableError, unavailable } from "../../src/core.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { setUpHandler } from "../workflows/handler-fixture.ts";
 import { addClient } from "./program.ts";
 

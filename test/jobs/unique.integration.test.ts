@@ -1,7 +1,7 @@
 /** Tests unique keys with every ending, every way to start, races and encryption. */
 import assert from "node:assert/strict";
 import { snooze } from "../../src/client/context/snooze.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { addClient } from "./program.ts";
 import { checkEnding, ENDINGS, FINISHED, hang, markers, STARTED, scenario, work } from "./unique-cases.ts";
 

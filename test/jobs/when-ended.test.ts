@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { addClient, type TestClient } from "./program.ts";
 
 const LATER = { delayMs: 86_400_000 };

@@ -94,7 +94,7 @@ export const FAULTS: readonly Fault[] = [
     "replicas",
     "merge-keeps-one-value",
     /^the shop's prices: got \[ 5 \], expected \[ 4, 5 \]$/,
-    "replica/map-record.ts",
+    "integrations/merging/map-record.ts",
     "...survivors(b, a)].sort(inOrder)",
     "...survivors(b, a)].sort(inOrder).slice(-1)",
   ),

@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { inspect } from "node:util";
 import pino from "pino";
 import { ZodError, z } from "zod";
-import { encrypted } from "../../src/encryption/index.ts";
 import { NonRetryableError, QuorateError, SnoozeError, snooze } from "../../src/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { setUpHandler } from "./handler-fixture.ts";
 import { storedUnder } from "./store-faults.ts";
 

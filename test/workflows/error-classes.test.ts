@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { ZodError, z } from "zod";
-import { encrypted } from "../../src/encryption/index.ts";
 import { NonRetryableError } from "../../src/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { addClient } from "../jobs/program.ts";
 import { setUpHandler } from "./handler-fixture.ts";
 import { storedUnder } from "./store-faults.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
 import { structured } from "../../src/client/codec/index.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { testCluster } from "../../src/simulator/testkit/index.ts";
 
 const messages = { n: z.number() };

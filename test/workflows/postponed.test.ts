@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { NonRetryableError, snooze } from "../../src/core.ts";
-import { encrypted } from "../../src/encryption/index.ts";
-import { createMonitor } from "../../src/monitoring/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
+import { createMonitor } from "../../src/integrations/monitoring/index.ts";
 import { changedPath } from "../../src/work/tasks/format/errors.ts";
 import { StepRunner } from "../../src/work/tasks/run/steps/step-runner.ts";
 import { attemptOf } from "../../src/work/tasks/worker/attempt/handler-context.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { putOp } from "../../src/client/kv/requests.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { SharedLimit } from "../../src/work/handlers/shared-limit.ts";
 import { waitingWorkflow } from "./resumption-fixture.ts";
 import { killAtWrite, onWrite, setFull } from "./store-faults.ts";

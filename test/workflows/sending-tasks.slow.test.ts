@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
-import { encrypted } from "../../src/encryption/index.ts";
+import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { MAX_MAILBOX_BYTES } from "../../src/work/tasks/format/steps/step-format.ts";
 import { collect, MINUTE, setUp, warningsIn } from "./sending-fixture.ts";
 

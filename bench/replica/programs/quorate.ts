@@ -1,6 +1,6 @@
 import type * as Postgres from "../../../src/backends/postgres/index.ts";
 import type * as Main from "../../../src/index.ts";
-import type * as Replicas from "../../../src/replica/index.ts";
+import type * as Replicas from "../../../src/integrations/merging/index.ts";
 import type { Job, Settings, Site } from "./job.ts";
 
 /** A link retries forever, so a broken one would otherwise hang the benchmark. */

@@ -8,7 +8,9 @@ import { start } from "quorate";
 import * as esm from "quorate/encryption";
 
 const require = createRequire(import.meta.url);
-const cjs = require(join(dirname(require.resolve("quorate/package.json")), "dist/cjs/encryption/index.js"));
+const cjs = require(
+  join(dirname(require.resolve("quorate/package.json")), "dist/cjs/integrations/encryption/index.js"),
+);
 const dataDir = mkdtempSync(resolve("encryption-"));
 const q = await start({ dataDir });
 for (const [id, { encrypted, keyUsage }] of Object.entries({ esm, cjs })) {

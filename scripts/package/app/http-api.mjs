@@ -10,7 +10,7 @@ const token = "a-token-for-the-check";
 const headers = { authorization: `Bearer ${token}`, "content-type": "application/json" };
 for (const [{ start }, { taskApi }] of [
   [await import("quorate"), await import("quorate/http")],
-  [require(join(dist, "cjs/index.js")), require(join(dist, "cjs/http/index.js"))],
+  [require(join(dist, "cjs/index.js")), require(join(dist, "cjs/integrations/http/index.js"))],
 ]) {
   const dataDir = mkdtempSync(resolve("http-api-"));
   const q = await start({ dataDir });

@@ -14,7 +14,7 @@ const modules = {
 };
 for (const [{ start }, { isolated }] of [
   [await import("quorate"), await import("quorate/isolated")],
-  [require(join(commonJs, "index.js")), require(join(commonJs, "isolated/index.js"))],
+  [require(join(commonJs, "index.js")), require(join(commonJs, "integrations/isolated/index.js"))],
 ]) {
   const q = await start({ dataDir: join(directory, "data") });
   for (const [name, source] of Object.entries(modules)) {

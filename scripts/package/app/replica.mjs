@@ -7,7 +7,7 @@ import { start } from "quorate";
 import * as esm from "quorate/replica";
 
 const require = createRequire(import.meta.url);
-const cjs = require(join(dirname(require.resolve("quorate/package.json")), "dist/cjs/replica/index.js"));
+const cjs = require(join(dirname(require.resolve("quorate/package.json")), "dist/cjs/integrations/merging/index.js"));
 const folder = mkdtempSync(resolve("replica-"));
 const [a, b] = await Promise.all(["a", "b"].map((name) => start({ dataDir: join(folder, name) })));
 const sites = [esm.replica(a, "retail"), cjs.replica(b, "retail")];

@@ -1,5 +1,10 @@
 import type { Command } from "commander";
-import { type EncryptionReport, type EncryptionStep, encryptionReport, keyUsage } from "../../encryption/index.ts";
+import {
+  type EncryptionReport,
+  type EncryptionStep,
+  encryptionReport,
+  keyUsage,
+} from "../../integrations/encryption/index.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { callError, ExitCode, ExitWith, usageError } from "../failure.ts";
 import { table } from "../format/table.ts";

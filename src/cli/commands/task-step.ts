@@ -55,7 +55,8 @@ export function addStep(task: Command, terminal: Terminal): void {
     if (name === undefined) throw usageError("give the step's name with --step");
     const selector = { name, ...withoutUndefined({ occurrence, kind }) };
     const keys = (await import("../ui/encryption-keys.ts")).readEncryptionKeys(flags.encryptionKeysFile, terminal);
-    const codec = keys && (await import("../../encryption/index.ts")).encrypted({ keys, allowPlaintext: true });
+    const codec =
+      keys && (await import("../../integrations/encryption/index.ts")).encrypted({ keys, allowPlaintext: true });
     const targets = await targetsOf(terminal, command, id, selectionOf(command), "--step");
     await withTaskAdvice(terminal, command, (context) => {
       // Under a name that no type has, the keys decrypt, but never change the type's encryption mark.

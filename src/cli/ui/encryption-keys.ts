@@ -1,6 +1,7 @@
 /** Reads the dashboard's keys. No error quotes the text or the path, because either may be a secret. */
-import { type EncryptionKey, parseKeys } from "../../encryption/keys.ts";
+
 import { QuorateError } from "../../errors.ts";
+import { type EncryptionKey, parseKeys } from "../../integrations/encryption/keys.ts";
 import { decodeText, readFileBytes } from "../../shared/node/text-reader.ts";
 import { usageError } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";

@@ -2,8 +2,8 @@
 import { createServer } from "node:http";
 import type { WorkerProcessOptions } from "../../client/api/worker-module.ts";
 import type { Address } from "../../environment.ts";
-import type { TaskApiOptions } from "../../http/api/options.ts";
-import { taskApi } from "../../http/api/task-api.ts";
+import type { TaskApiOptions } from "../../integrations/http/api/options.ts";
+import { taskApi } from "../../integrations/http/api/task-api.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { bind } from "../../shared/node/bind.ts";
 import { oneLine, usageError } from "../failure.ts";

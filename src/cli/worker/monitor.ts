@@ -2,7 +2,7 @@
 import { createServer } from "node:http";
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { Address } from "../../environment.ts";
-import { createMonitor } from "../../monitoring/monitor.ts";
+import { createMonitor } from "../../integrations/monitoring/monitor.ts";
 import { bind } from "../../shared/node/bind.ts";
 import { oneLine, usageError } from "../failure.ts";
 

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { connect, type KafkaOptions } from "../../../src/backends/kafka/index.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { CertificateAuthority } from "../../cli/certificates.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";
 import { freePorts } from "../../support/ports.ts";

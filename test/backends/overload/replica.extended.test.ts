@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { connect } from "../../../src/backends/postgres/index.ts";
 import { start } from "../../../src/index.ts";
-import { replica } from "../../../src/replica/index.ts";
+import { replica } from "../../../src/integrations/merging/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { SlowLink } from "./slow-link.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { createHash, randomBytes } from "node:crypto";
 import { after, before, describe, test } from "node:test";
-import { encrypted, encryptionReport } from "../../../src/encryption/index.ts";
+import { encrypted, encryptionReport } from "../../../src/integrations/encryption/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { openSchema, WAIT } from "./inbox-fixture.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Connection } from "../../../src/backends/postgres/connection/pg.ts";
 import { comparison, getOp, rangeRequest } from "../../../src/client/kv/requests.ts";
-import { createMonitor } from "../../../src/monitoring/index.ts";
+import { createMonitor } from "../../../src/integrations/monitoring/index.ts";
 import { inBackground } from "../../../src/shared/arguments/background.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

@@ -4,7 +4,7 @@ import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/backends/postgres/index.ts";
 import { schemaNamed } from "../../../src/backends/postgres/sql/schema.ts";
 import { migrationScript } from "../../../src/backends/postgres/sql/script.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { addTenants, checkFilters, KEY } from "../../jobs/management/task-filter-support.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

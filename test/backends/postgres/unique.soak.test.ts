@@ -1,7 +1,7 @@
 /** Unique keys on PostgreSQL. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { FINISHED, markers } from "../../jobs/unique-cases.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

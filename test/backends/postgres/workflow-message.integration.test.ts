@@ -6,7 +6,7 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { z } from "zod";
-import { encrypted, encryptionReport } from "../../../src/encryption/index.ts";
+import { encrypted, encryptionReport } from "../../../src/integrations/encryption/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { importLatest, LATEST, missingHistory } from "../../upgrades/releases.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import * as kafka from "../../../src/backends/kafka/index.ts";
 import * as rabbitmq from "../../../src/backends/rabbitmq/index.ts";
 import { text } from "../../../src/client/kv/codec.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { KAFKA, KafkaServer, KCAT } from "../../backends/kafka/server.ts";
 import { RABBITMQ, RabbitServer } from "../../backends/rabbitmq/server.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
 import { structured } from "../../../src/client/codec/index.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 
 const secret = Buffer.from(Array.from({ length: 32 }, (_, at) => 255 - 7 * at));
 const [a, b] = [

@@ -1,7 +1,7 @@
 /** Runs a test of keys in virtual time. */
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { encrypted, encryptionReport } from "../../../src/encryption/index.ts";
+import { encrypted, encryptionReport } from "../../../src/integrations/encryption/index.ts";
 import { logOf } from "../../../src/shared/arguments/warning.ts";
 import { addClient } from "../../jobs/program.ts";
 import { NEW } from "./sample-keys.ts";

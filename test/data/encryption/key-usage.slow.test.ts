@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { encrypted, keyUsage } from "../../../src/encryption/index.ts";
+import { encrypted, keyUsage } from "../../../src/integrations/encryption/index.ts";
 import { addClient } from "../../jobs/program.ts";
 import { OLD, oldCodec, rotatedCodec } from "./sample-keys.ts";
 

@@ -1,5 +1,5 @@
 /** Users' values that look like the library's markers, around real ciphertexts of `SECRET`. */
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 
 export const KEYS = [{ id: "k", secret: Buffer.alloc(32, 1) }];
 export const CODEC = encrypted({ keys: KEYS });

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { serveDashboard } from "../../../src/dashboard/server.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
-import { taskApi } from "../../../src/http/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { openSchema, WAIT } from "../../backends/postgres/inbox-fixture.ts";
 import { caller, startDashboard } from "../../integrations/dashboard/fixture.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";

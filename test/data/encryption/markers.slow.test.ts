@@ -6,7 +6,7 @@ import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { text } from "../../../src/client/kv/codec.ts";
 import { saga } from "../../../src/core.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { readable } from "../../../src/work/tasks/readable.ts";
 import { TaskCodec } from "../../../src/work/tasks/store/task-codec.ts";
 import { addClient } from "../../jobs/program.ts";

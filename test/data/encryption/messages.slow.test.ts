@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
 import { json, relay } from "../../../src/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { logOf } from "../../../src/shared/arguments/warning.ts";
 import { addClient } from "../../jobs/program.ts";
 import { OLD, oldCodec, rotatedCodec } from "./sample-keys.ts";

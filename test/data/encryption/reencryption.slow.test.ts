@@ -1,7 +1,7 @@
 /** Tests that endless workflows and schedules do not keep old keys or plain text. */
 import assert from "node:assert/strict";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
-import { encryptionReport, keyUsage } from "../../../src/encryption/index.ts";
+import { encryptionReport, keyUsage } from "../../../src/integrations/encryption/index.ts";
 import { countKeysRead } from "../../jobs/program.ts";
 import { scenario, TYPO, using } from "./key-scenario.ts";
 import { NEW, OLD } from "./sample-keys.ts";

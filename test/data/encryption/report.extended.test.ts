@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as postgres from "../../../src/backends/postgres/index.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
-import { encryptionReport } from "../../../src/encryption/index.ts";
+import { encryptionReport } from "../../../src/integrations/encryption/index.ts";
 import { quorate } from "../../cli/command.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

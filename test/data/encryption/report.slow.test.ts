@@ -1,7 +1,7 @@
 /** Tests the counts and verdicts of `encryptionReport()`. */
 import assert from "node:assert/strict";
 import { json } from "../../../src/client/kv/codec.ts";
-import { encryptionReport } from "../../../src/encryption/index.ts";
+import { encryptionReport } from "../../../src/integrations/encryption/index.ts";
 import { scenario, TYPO, using } from "./key-scenario.ts";
 import { NEW, OLD, oldCodec } from "./sample-keys.ts";
 

@@ -1,4 +1,4 @@
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 
 export const OLD = { id: "old", secret: "1a".repeat(32) };
 export const NEW = { id: "new", secret: "2b".repeat(32) };

@@ -1,7 +1,7 @@
 /** Tests the warning about two secrets for one key ID, and the recovery. */
 import assert from "node:assert/strict";
-import { encryptionReport } from "../../../src/encryption/index.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import { encryptionReport } from "../../../src/integrations/encryption/index.ts";
 import { scenario, TYPO, using } from "./key-scenario.ts";
 import { NEW, OLD } from "./sample-keys.ts";
 

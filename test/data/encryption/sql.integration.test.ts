@@ -1,7 +1,7 @@
 /** Tests submissions from SQL transactions to an encrypted task type. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { openSchema, WAIT } from "../../backends/postgres/inbox-fixture.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { addClient } from "../../jobs/program.ts";
 
 const keysOf = (ids: string) => Array.from(ids, (id) => ({ id, secret: Buffer.alloc(32, id) }));

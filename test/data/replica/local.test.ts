@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
 import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
-import { encrypted, keyUsage } from "../../../src/encryption/index.ts";
 import { bytes, json } from "../../../src/index.ts";
-import { replica } from "../../../src/replica/index.ts";
+import { encrypted, keyUsage } from "../../../src/integrations/encryption/index.ts";
+import { replica } from "../../../src/integrations/merging/index.ts";
 import { inSites, meter, PREFIX, Sites, syncOnce, valuesOf } from "./sites.ts";
 
 inSites("a put replaces the values in seen, and by default all that the site has", async (sites) => {

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { after, test } from "node:test";
 import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { connect, start } from "../../../src/index.ts";
-import { replica } from "../../../src/replica/index.ts";
+import { replica } from "../../../src/integrations/merging/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { FaultProxy } from "../../support/fault-proxy.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { put } from "../../../src/client/kv/conditions.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
-import { replica } from "../../../src/replica/index.ts";
+import { replica } from "../../../src/integrations/merging/index.ts";
 import { Network } from "./simulation/network.ts";
 import { across, fill } from "./simulation/poor-networks.ts";
 import { inSites, PREFIX, syncOnce, valuesOf } from "./sites.ts";

@@ -1,7 +1,7 @@
 /** A shop's process: an embedded site that links to a PostgreSQL hub, and performs the calls that its parent sends. */
 import { connect } from "../../../src/backends/postgres/index.ts";
 import { start } from "../../../src/index.ts";
-import { replica } from "../../../src/replica/index.ts";
+import { replica } from "../../../src/integrations/merging/index.ts";
 
 const [dataDir, hubUrl] = process.argv.slice(2);
 const q = await start({ dataDir });

@@ -4,7 +4,7 @@ import { MemoryServer } from "../../../src/client/connection/testing/memory-serv
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { Quorate } from "../../../src/index.ts";
-import { replica } from "../../../src/replica/index.ts";
+import { replica } from "../../../src/integrations/merging/index.ts";
 
 export const PREFIX = "replica/retail//";
 

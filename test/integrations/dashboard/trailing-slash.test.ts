@@ -5,7 +5,7 @@ import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { createDashboard } from "../../../src/dashboard/index.ts";
-import { Dashboards, QuorateDashboardController } from "../../../src/nestjs/dashboard-controller.ts";
+import { Dashboards, QuorateDashboardController } from "../../../src/integrations/nestjs/dashboard-controller.ts";
 import { linksBelow, linksOf, listen } from "./mounted.ts";
 
 /** No request of these tests connects. */

@@ -4,8 +4,8 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
-import { taskApi } from "../../../src/http/index.ts";
 import { start } from "../../../src/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { listen } from "../dashboard/mounted.ts";
 
 export const TOKEN = "a-token-for-the-tests";

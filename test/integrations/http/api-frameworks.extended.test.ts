@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { test } from "node:test";
-import { taskApi } from "../../../src/http/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { missing } from "../../support/programs.ts";
 import { listen } from "../dashboard/mounted.ts";
 import { callerOf, eventsOf, refused, TOKEN, working } from "./api-fixture.ts";

@@ -5,7 +5,7 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { z } from "zod";
-import { httpHandler } from "../../../src/http/index.ts";
+import { httpHandler } from "../../../src/integrations/http/index.ts";
 import { fromMavenJar, fromPip } from "../../support/install.ts";
 import { missing, output } from "../../support/programs.ts";
 import { listen } from "../dashboard/mounted.ts";

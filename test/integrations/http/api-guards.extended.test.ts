@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { z } from "zod";
-import { httpHandler, taskApi } from "../../../src/http/index.ts";
+import { httpHandler, taskApi } from "../../../src/integrations/http/index.ts";
 import { listen } from "../dashboard/mounted.ts";
 import { callerOf, idle, q, refused, serve, TOKEN, working } from "./api-fixture.ts";
 

@@ -7,8 +7,8 @@ import { after, test } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
-import { taskApi } from "../../../src/http/index.ts";
 import { connect, start } from "../../../src/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { freeUrl } from "../../support/ports.ts";
 
 setFlagsFromString("--expose-gc");

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
-import { httpHandler } from "../../../src/http/index.ts";
+import { httpHandler } from "../../../src/integrations/http/index.ts";
 import { missing, NGINX } from "../../support/programs.ts";
 import { listen } from "../dashboard/mounted.ts";
 import { callerOf, eventsOf, HEADERS, idle, refused, serve, working } from "./api-fixture.ts";

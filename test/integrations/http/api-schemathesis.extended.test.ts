@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { json } from "node:stream/consumers";
 import { test } from "node:test";
 import { promisify } from "node:util";
-import { httpHandler, taskApi } from "../../../src/http/index.ts";
+import { httpHandler, taskApi } from "../../../src/integrations/http/index.ts";
 import { fromPip } from "../../support/install.ts";
 import { missing } from "../../support/programs.ts";
 import { listen } from "../dashboard/mounted.ts";

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
-import { taskApi } from "../../../src/http/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { fromNpm } from "../../support/install.ts";
 import { missing, NGINX } from "../../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "../dashboard/browser.ts";

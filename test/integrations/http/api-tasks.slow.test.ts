@@ -8,9 +8,9 @@ import { test } from "node:test";
 import { promisify } from "node:util";
 import { z } from "zod";
 import { structured } from "../../../src/client/codec/index.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
-import { taskApi } from "../../../src/http/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { COUNTS, GROUP, startJob } from "../../workflows/groups/shown.ts";
 import { callerOf, HEADERS, idle, q, refused, serve, TOKEN, working } from "./api-fixture.ts";
 

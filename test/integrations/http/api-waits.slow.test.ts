@@ -5,7 +5,7 @@ import { get as rawGet } from "node:http";
 import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
-import { taskApi } from "../../../src/http/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { listen } from "../dashboard/mounted.ts";
 import { allEvents, callerOf, eventsOf, HEADERS, idle, refused, serve, TOKEN, working } from "./api-fixture.ts";

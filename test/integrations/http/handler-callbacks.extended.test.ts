@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { structured } from "../../../src/client/codec/index.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
-import { taskApi } from "../../../src/http/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { TaskHandle } from "../../../src/work/tasks/handle.ts";
 import { endpoint, listen, newName, q, serve, until } from "./handler-fixture.ts";
 

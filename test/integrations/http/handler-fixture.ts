@@ -6,8 +6,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { buffer } from "node:stream/consumers";
 import { after } from "node:test";
-import { httpHandler } from "../../../src/http/index.ts";
 import { start } from "../../../src/index.ts";
+import { httpHandler } from "../../../src/integrations/http/index.ts";
 import { eventually } from "../../support/eventually.ts";
 
 export const secrets = "a secret for the tests";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { AsyncResource } from "node:async_hooks";
 import { createHash, createHmac } from "node:crypto";
 import { test } from "node:test";
-import { httpHandler } from "../../../src/http/index.ts";
+import { httpHandler } from "../../../src/integrations/http/index.ts";
 import { testCluster } from "../../../src/simulator/testkit/index.ts";
 import { mockTask } from "../../../src/simulator/testkit/mock-contexts.ts";
 import { endpoint, listen, newName, q, secrets, until } from "./handler-fixture.ts";

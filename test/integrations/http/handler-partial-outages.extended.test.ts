@@ -1,7 +1,7 @@
 /** An outage of one endpoint or one limit key leaves the other tasks running, and `onOutage` selects what a call does. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { httpHandler } from "../../../src/http/index.ts";
+import { httpHandler } from "../../../src/integrations/http/index.ts";
 import { mockTask } from "../../../src/simulator/testkit/mock-contexts.ts";
 import { endpoint, listen, newName, q, secrets, until } from "./handler-fixture.ts";
 

@@ -4,8 +4,8 @@ import { createHash, createHmac } from "node:crypto";
 import { once } from "node:events";
 import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
-import { retryAfterMs } from "../../../src/http/handler/outcome.ts";
-import { httpHandler } from "../../../src/http/index.ts";
+import { retryAfterMs } from "../../../src/integrations/http/handler/outcome.ts";
+import { httpHandler } from "../../../src/integrations/http/index.ts";
 import { endpoint, secrets, serve, until } from "./handler-fixture.ts";
 
 test("the request carries the task, and is signed with the first secret", async (t) => {

@@ -1,6 +1,7 @@
 /** The worker that languages.soak.test.ts kills. */
-import { httpHandler } from "../../../src/http/index.ts";
+
 import { connect } from "../../../src/index.ts";
+import { httpHandler } from "../../../src/integrations/http/index.ts";
 
 const { endpoint, serviceUrl, secrets, typeUrl } = JSON.parse(process.argv[2]);
 const q = await connect(endpoint, { sessionTtlMs: 4_000 });

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { join } from "node:path";
 import { test } from "node:test";
-import { taskApi } from "../../../src/http/index.ts";
+import { taskApi } from "../../../src/integrations/http/index.ts";
 import { freePort } from "../../support/ports.ts";
 import { INSTALL_TIMEOUT_MS, missing, output } from "../../support/programs.ts";
 import { directory, listen, outage, q, secrets, serve } from "./handler-fixture.ts";

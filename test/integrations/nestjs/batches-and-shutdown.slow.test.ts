@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { ProcessQueue, ProcessTask, QuorateModule } from "../../../src/nestjs/index.ts";
+import { ProcessQueue, ProcessTask, QuorateModule } from "../../../src/integrations/nestjs/index.ts";
 import { createClient, decorate, startApplication } from "./fixture.ts";
 
 function provider(decorator, handle) {

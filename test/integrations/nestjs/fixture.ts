@@ -1,7 +1,7 @@
 /** Builds Nest applications without decorator syntax, which Node cannot run. */
 import type { TestContext } from "node:test";
 import { NestFactory } from "@nestjs/core";
-import { QuorateModule } from "../../../src/nestjs/index.ts";
+import { QuorateModule } from "../../../src/integrations/nestjs/index.ts";
 import { testCluster } from "../../../src/simulator/testkit/index.ts";
 
 /** Applies decorators to the methods of a class, and returns the class. */

@@ -4,7 +4,13 @@ import { test } from "node:test";
 import { Controller, Inject, Injectable, Scope } from "@nestjs/common";
 import { REQUEST } from "@nestjs/core";
 import { z } from "zod";
-import { getTaskToken, ProcessQueue, ProcessTask, QuorateModule, Scheduled } from "../../../src/nestjs/index.ts";
+import {
+  getTaskToken,
+  ProcessQueue,
+  ProcessTask,
+  QuorateModule,
+  Scheduled,
+} from "../../../src/integrations/nestjs/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { createClient, decorate, startApplication } from "./fixture.ts";
 

@@ -18,7 +18,7 @@ import {
   QuorateDashboardController,
   QuorateModule,
   Scheduled,
-} from "../../../src/nestjs/index.ts";
+} from "../../../src/integrations/nestjs/index.ts";
 import { createClient, decorate, startApplication } from "./fixture.ts";
 
 const invalid = (message: RegExp) => ({ code: "INVALID_ARGUMENT", message });

@@ -5,7 +5,7 @@ import type { Histogram } from "@opentelemetry/sdk-metrics";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { snooze } from "../../../src/core.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
-import { createMonitor, type Monitor } from "../../../src/monitoring/index.ts";
+import { createMonitor, type Monitor } from "../../../src/integrations/monitoring/index.ts";
 import { bind } from "../../../src/shared/node/bind.ts";
 import { addClient, type TestClient } from "../../jobs/program.ts";
 import { registerSdk } from "./sdk.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
-import { createMonitor } from "../../../src/monitoring/index.ts";
+import { createMonitor } from "../../../src/integrations/monitoring/index.ts";
 import { addClient } from "../../jobs/program.ts";
 import { registerSdk } from "./sdk.ts";
 

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { collect } from "../../../src/client/telemetry/meter.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
-import { createMonitor } from "../../../src/monitoring/index.ts";
+import { createMonitor } from "../../../src/integrations/monitoring/index.ts";
 import { addClient, countKeysRead } from "../../jobs/program.ts";
 import { registerSdk } from "./sdk.ts";
 

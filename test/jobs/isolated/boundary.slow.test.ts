@@ -4,7 +4,7 @@ import { writeFileSync } from "node:fs";
 import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { NonRetryableError } from "../../../src/index.ts";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { JOBS, newPath, q, serve, until, warningsOf, writeModule } from "./fixture.ts";
 
 const jobs = isolated(JOBS);

@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { serve, until, writeModule } from "./fixture.ts";
 
 test("a worker whose module does not load says why, leaves the backlog alone, and recovers", async (t) => {

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../../src/index.ts";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { captureWarnings } from "../../manual/arguments/support.ts";
 import { Box, classes, Money, Payment } from "../values/classes.ts";
 import { q, serve, until, writeModule } from "./fixture.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { readFileSync, writeFileSync } from "node:fs";
 import { test } from "node:test";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import {
   ended,
   HELPERS,

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after } from "node:test";
 import { start } from "../../../src/index.ts";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { eventually } from "../../support/eventually.ts";
 
 export const JOBS = new URL("./jobs.mjs", import.meta.url);

@@ -7,13 +7,13 @@ import { text } from "node:stream/consumers";
 import { test } from "node:test";
 import { fileURLToPath } from "node:url";
 import { connect } from "../../../src/index.ts";
-import { isolated } from "../../../src/isolated/index.ts";
-import { ProcessTask } from "../../../src/nestjs/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
+import { ProcessTask } from "../../../src/integrations/nestjs/index.ts";
 import { decorate, startApplication } from "../../integrations/nestjs/fixture.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { ended, HELPERS, JOBS, newPath, q, recordedPids, writeModule } from "./fixture.ts";
 
-const IMPORT = `import { isolated } from "${import.meta.resolve("../../../src/isolated/index.ts")}";`;
+const IMPORT = `import { isolated } from "${import.meta.resolve("../../../src/integrations/isolated/index.ts")}";`;
 
 function node(t, args, env = {}) {
   const child = spawn(process.execPath, args, { env: { ...process.env, ...env }, detached: true });

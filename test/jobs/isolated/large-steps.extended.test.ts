@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { serve, writeModule } from "./fixture.ts";
 
 test("a step in a child process returns a result that exceeds one request", async (t) => {

@@ -1,7 +1,7 @@
 /** Uncaught errors in a child that has run other calls. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { serve, writeModule } from "./fixture.ts";
 
 const MODULE = writeModule(`

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { refusalIn } from "../../../src/client/context/unavailable.ts";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { newPath, q, serve, until } from "./fixture.ts";
 import inWorker, { ENDINGS, VALUES } from "./parity-jobs.mjs";
 

@@ -1,7 +1,7 @@
 /** `task.info()` in a child process. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { mockTask } from "../../../src/simulator/testkit/mock-contexts.ts";
 import { serve, writeModule } from "./fixture.ts";
 

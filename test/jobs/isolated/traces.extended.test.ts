@@ -5,7 +5,7 @@ import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { promisify } from "node:util";
 import { trace } from "@opentelemetry/api";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { inRequest, registerSdk } from "../../integrations/telemetry/sdk.ts";
 import { JOBS, newPath, serve, writeModule } from "./fixture.ts";
 
@@ -48,7 +48,8 @@ for (const kind of ["task", "step"]) {
 
 test("a child inherits the SDK from --import, and exports its spans after its worker has exited", async () => {
   const { execArgv, spans } = preloadedSdk();
-  const worker = writeModule(`import { isolated } from "${import.meta.resolve("../../../src/isolated/index.ts")}";
+  const worker =
+    writeModule(`import { isolated } from "${import.meta.resolve("../../../src/integrations/isolated/index.ts")}";
     await isolated(${JSON.stringify(MODULE)})(null, { signal: new AbortController().signal, checkpoint() {} });`);
   // The child shares the worker's output, so this waits for both.
   await promisify(execFile)(process.execPath, [...execArgv, worker]);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { describe, test } from "node:test";
-import { isolated } from "../../../src/isolated/index.ts";
+import { isolated } from "../../../src/integrations/isolated/index.ts";
 import { newPath, serve, until, writeModule } from "./fixture.ts";
 
 const BROKEN = (file) => `if (!fs.existsSync(${file})) throw new Error("broken");`;

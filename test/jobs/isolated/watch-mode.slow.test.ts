@@ -10,7 +10,7 @@ test("an edit of the handler, or of a module that it loads later, restarts the w
   app.write("word.cjs", 'module.exports = "first";');
   app.write(
     "main.mjs",
-    `import { isolated } from "${import.meta.resolve("../../../src/isolated/index.ts")}";
+    `import { isolated } from "${import.meta.resolve("../../../src/integrations/isolated/index.ts")}";
     const task = { signal: new AbortController().signal, checkpoint() {} };
     console.log(await isolated(new URL("./handler.mjs", import.meta.url))(null, task).catch(String));
     setInterval(() => {}, 1_000);`,

@@ -14,7 +14,7 @@ const PRELOAD = `
   };`;
 
 const MAIN = `
-  import { isolated } from "${import.meta.resolve("../../../src/isolated/index.ts")}";
+  import { isolated } from "${import.meta.resolve("../../../src/integrations/isolated/index.ts")}";
   const JOBS = "${import.meta.resolve("./jobs.mjs")}";
   const controller = new AbortController();
   const task = { signal: controller.signal, checkpoint() {} };

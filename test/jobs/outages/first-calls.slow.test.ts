@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { MAX_WRITES_PER_LEASE } from "../../../src/client/session/ttl-leases.ts";
 import { Quorate } from "../../../src/core.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { testCluster } from "../../../src/simulator/testkit/test-cluster.ts";
 import { ACQUISITIONS, ALL_CALLS, type Calls, keys, WRITES } from "./first-calls.ts";
 

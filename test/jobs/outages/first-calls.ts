@@ -1,7 +1,7 @@
 /** The public calls that need a request before their own, such as a lease grant or a check of settings. */
 import { text } from "../../../src/client/kv/codec.ts";
 import { type CallOptions, type Quorate, saga, tcc } from "../../../src/core.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 
 export type Calls = Record<string, (q: Quorate, name: string, options: CallOptions) => Promise<unknown>>;
 

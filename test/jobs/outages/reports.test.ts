@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { unavailable } from "../../../src/core.ts";
-import { createMonitor } from "../../../src/monitoring/index.ts";
+import { createMonitor } from "../../../src/integrations/monitoring/index.ts";
 import { decodeRegistration } from "../../../src/work/handlers/worker-registry.ts";
 import { oldCodec } from "../../data/encryption/sample-keys.ts";
 import { addClient } from "../program.ts";

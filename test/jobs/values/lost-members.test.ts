@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { runInNewContext } from "node:vm";
 import { Decimal } from "decimal.js";
 import { structured } from "../../../src/client/codec/index.ts";
-import { replicate, restore } from "../../../src/isolated/replicas.ts";
+import { replicate, restore } from "../../../src/integrations/isolated/replicas.ts";
 import { ClassRegistry } from "../../../src/shared/arguments/classes.ts";
 import { valueOf } from "../../../src/work/tasks/format/steps/step-format.ts";
 import { readable } from "../../../src/work/tasks/readable.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { json, Quorate, temporalClasses } from "../../../src/core.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 
 const DAY = Temporal.PlainDate.from("2030-02-02");
 const ZONED = Temporal.ZonedDateTime.from("1880-02-02T10:00[Europe/Paris]");

@@ -1,7 +1,7 @@
 /** The functions that take the option `errors` check it, and infer a schema's types. */
 import { z } from "zod";
 import type { ListedErrors, Quorate, TaskOptions, TaskType } from "../../../src/index.ts";
-import { ProcessTask, QuorateModule } from "../../../src/nestjs/index.ts";
+import { ProcessTask, QuorateModule } from "../../../src/integrations/nestjs/index.ts";
 import { typeOf } from "./type-of.ts";
 
 class Declined extends Error {}

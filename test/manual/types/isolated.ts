@@ -1,6 +1,11 @@
 /** Checked by the compiler, never run: an isolated handler keeps the types of its module's export. */
 import type { Quorate, RunningTask, TaskModule } from "../../../src/index.ts";
-import { type IsolatedMessage, type IsolatedStep, type IsolatedTask, isolated } from "../../../src/isolated/index.ts";
+import {
+  type IsolatedMessage,
+  type IsolatedStep,
+  type IsolatedTask,
+  isolated,
+} from "../../../src/integrations/isolated/index.ts";
 
 declare const q: Quorate;
 declare const url: URL;

@@ -1,7 +1,7 @@
 /** Both forms of the option `errors` compile, with and without the type argument `ListedErrors`. */
 import { z } from "zod";
 import type { ListedErrors, Quorate, TaskModule, TaskOptions } from "../../../src/index.ts";
-import { ProcessTask, QuorateModule } from "../../../src/nestjs/index.ts";
+import { ProcessTask, QuorateModule } from "../../../src/integrations/nestjs/index.ts";
 
 class Declined extends Error {}
 

@@ -4,7 +4,7 @@ import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
-import { createMonitor } from "../../../src/monitoring/index.ts";
+import { createMonitor } from "../../../src/integrations/monitoring/index.ts";
 import { Fleet, untilAborted } from "../../coordination/partition-fleet.ts";
 import { missing, output } from "../../support/programs.ts";
 

@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../../src/core.ts";
-import { createMonitor } from "../../../src/monitoring/index.ts";
+import { createMonitor } from "../../../src/integrations/monitoring/index.ts";
 import { attemptOf } from "../../../src/work/tasks/worker/attempt/handler-context.ts";
 import { missing, output } from "../../support/programs.ts";
 import { setUp } from "../../workflows/fixture.ts";

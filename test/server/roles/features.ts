@@ -13,7 +13,7 @@ import {
   storeParticipant,
   tcc,
 } from "../../../src/index.ts";
-import { replica } from "../../../src/replica/index.ts";
+import { replica } from "../../../src/integrations/merging/index.ts";
 
 export interface Context {
   readonly q: Quorate;

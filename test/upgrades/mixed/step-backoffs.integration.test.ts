@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as core from "../../../src/core.ts";
-import * as encryption from "../../../src/encryption/index.ts";
+import * as encryption from "../../../src/integrations/encryption/index.ts";
 import { addClient } from "../../jobs/program.ts";
 import { setUp } from "../../workflows/fixture.ts";
 import { checkOut, importEntryPoint, LATEST, missingHistory } from "../releases.ts";

@@ -4,7 +4,7 @@ import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as current from "../../../src/core.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { Box, classes, Money, Payment } from "../../jobs/values/classes.ts";
 import { captureWarnings } from "../../manual/arguments/support.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";

@@ -1,8 +1,8 @@
 /** The codec of the members encodes a group's inputs, and that of the parent only encrypts its counts. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encrypted } from "../../../src/encryption/index.ts";
-import { encryptionReport } from "../../../src/encryption/report.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
+import { encryptionReport } from "../../../src/integrations/encryption/report.ts";
 import { onWrite, puts } from "../store-faults.ts";
 import { counts, importRows, itemsOf, setUp } from "./fixture.ts";
 

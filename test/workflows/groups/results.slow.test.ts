@@ -1,8 +1,8 @@
 /** `results()` yields the result of every done member, or throws. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { encrypted } from "../../../src/encryption/index.ts";
 import { NonRetryableError } from "../../../src/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { importRows, itemsOf, setUp } from "./fixture.ts";
 
 const EXPIRED = { code: "TASK_UNKNOWN", message: /the group "rows" are incomplete.*keepMs.*"row"/ };

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate, snooze } from "../../../src/core.ts";
-import { encrypted } from "../../../src/encryption/index.ts";
-import { PlainValues } from "../../../src/encryption/plain-values.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
+import { PlainValues } from "../../../src/integrations/encryption/plain-values.ts";
 import { addClient } from "../../jobs/program.ts";
 import { checkOut, importEntryPoint, LATEST, missingHistory } from "../../upgrades/releases.ts";
 import { setUp } from "../fixture.ts";

@@ -22,7 +22,7 @@ function moduleWith({ setup = "", change = "" } = {}): string {
   const path = join(cwd, `handlers${files++}.mjs`);
   writeFileSync(
     path,
-    `import { encrypted } from "${import.meta.resolve("../../../src/encryption/index.ts")}";
+    `import { encrypted } from "${import.meta.resolve("../../../src/integrations/encryption/index.ts")}";
     const work = (value) => () => (process.env.QUORATE_REPLAY && console.error("WORKED"), value);
     const text = "€".repeat(500_000);
     export default async (q) => {

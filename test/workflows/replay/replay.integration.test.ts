@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
-import { encrypted } from "../../../src/encryption/index.ts";
 import { snooze } from "../../../src/index.ts";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { exportHistory, replayWorkflow, testCluster } from "../../../src/simulator/testkit/index.ts";
 
 const cluster = await testCluster({ members: 1, clock: "manual" });

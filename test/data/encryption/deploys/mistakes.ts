@@ -1,6 +1,6 @@
 /** An operator's mistakes, each with the warning that must name it and with its correction. */
 import assert from "node:assert/strict";
-import { encryptionReport } from "../../../../src/encryption/index.ts";
+import { encryptionReport } from "../../../../src/integrations/encryption/index.ts";
 import type { Operator } from "./operator.ts";
 import type { Config, Stage } from "./replica.ts";
 

@@ -1,5 +1,5 @@
 /** An operator who follows docs/data/encryption.md, and takes a step as soon as the report calls it safe. */
-import { type EncryptionKey, encryptionReport } from "../../../../src/encryption/index.ts";
+import { type EncryptionKey, encryptionReport } from "../../../../src/integrations/encryption/index.ts";
 import { type Fleet, SLOTS } from "./fleet.ts";
 import { type Config, SESSION_TTL_MS, STAGES, type Stage } from "./replica.ts";
 import type { Traffic } from "./traffic.ts";

@@ -1,7 +1,7 @@
 /** One process of the application. It works every task type, consumes the queue and the topic, and runs the scheduler. */
 import type { MemoryClient } from "../../../../src/client/connection/testing/memory-world.ts";
-import { type EncryptionKey, encrypted } from "../../../../src/encryption/index.ts";
 import { Quorate, text } from "../../../../src/index.ts";
+import { type EncryptionKey, encrypted } from "../../../../src/integrations/encryption/index.ts";
 import { type Ledger, textOf } from "./ledger.ts";
 
 export const STAGES = ["plain", "decryptOnly", "allowPlaintext", "strict"] as const;

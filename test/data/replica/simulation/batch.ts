@@ -1,7 +1,7 @@
 /** The assertions that the gate and the soak test share. */
 import assert from "node:assert/strict";
 import type { TestContext } from "node:test";
-import { replica } from "../../../../src/replica/index.ts";
+import { replica } from "../../../../src/integrations/merging/index.ts";
 import type { Property } from "./journal.ts";
 import { loadVariant } from "./load.ts";
 import { FAULTS } from "./plan.ts";

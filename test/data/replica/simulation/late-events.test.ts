@@ -1,7 +1,7 @@
 /** Events from before a restore that reach a link after it has read the restored store's token. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { replica } from "../../../../src/replica/index.ts";
+import { replica } from "../../../../src/integrations/merging/index.ts";
 import { Connection } from "./connection.ts";
 import { MAP, REPLICA } from "./records.ts";
 import { World } from "./world.ts";

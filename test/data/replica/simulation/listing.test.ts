@@ -2,7 +2,7 @@
 // Needs its own process: it registers module hooks.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { replica } from "../../../../src/replica/index.ts";
+import { replica } from "../../../../src/integrations/merging/index.ts";
 import { Connection } from "./connection.ts";
 import { loadVariant } from "./load.ts";
 import { MAP, REPLICA } from "./records.ts";
@@ -46,7 +46,7 @@ test("a link copies a record that a restore removes just after it was listed", a
 
 test("a link that trusts the listing does not", async () => {
   const patch = {
-    file: "src/replica/sync/compare.ts",
+    file: "src/integrations/merging/sync/compare.ts",
     text: " || revision > watched",
     replacement: "",
   };

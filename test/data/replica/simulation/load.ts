@@ -1,5 +1,5 @@
 /**
- * Loads a patched copy of `src/replica` beside the original, so the product needs no test switches. The copy shares all
+ * Loads a patched copy of `src/integrations/merging` beside the original, so the product needs no test switches. The copy shares all
  * other modules, which makes it much cheaper than a process for each variant.
  */
 import { readFileSync } from "node:fs";
@@ -9,7 +9,7 @@ import { applyPatches, filesOf } from "../../../simulation/mutation/patch.ts";
 import type { Build } from "./world.ts";
 
 const PROJECT = new URL("../../../../", import.meta.url).href;
-const MODULE = `${PROJECT}src/replica/`;
+const MODULE = `${PROJECT}src/integrations/merging/`;
 
 /** @throws Error if a patch no longer matches its file, or if that file is not loaded */
 export async function loadVariant(variant: Pick<Mutant, "name" | "patches">): Promise<Build> {

@@ -4,7 +4,7 @@ import { unavailable } from "../../../../src/client/connection/testing/memory-fa
 import { hasCode } from "../../../../src/client/context/operation-context.ts";
 import type { ErrorCode } from "../../../../src/error-codes.ts";
 import { QuorateError } from "../../../../src/errors.ts";
-import type { Replica, ReplicaLink } from "../../../../src/replica/index.ts";
+import type { Replica, ReplicaLink } from "../../../../src/integrations/merging/index.ts";
 import { logOf } from "../../../../src/shared/arguments/warning.ts";
 import { ClockRate, VirtualClock } from "../../../../src/simulator/virtual/clock.ts";
 import { VirtualProcess } from "../../../../src/simulator/virtual/process.ts";

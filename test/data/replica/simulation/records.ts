@@ -1,4 +1,4 @@
-/** Parses the stored format for the oracle. It shares no code with `src/replica`. */
+/** Parses the stored format for the oracle. It shares no code with `src/integrations/merging`. */
 
 export const REPLICA = "retail";
 export const MAP = "prices";

@@ -1,5 +1,5 @@
 /**
- * Runs `src/replica` on four sites in virtual time: calls and faults first, then a period without faults, then the checks.
+ * Runs `src/integrations/merging` on four sites in virtual time: calls and faults first, then a period without faults, then the checks.
  *
  *     workload.ts ─┬─ process.ts ── connection.ts ── site.ts      the real keyspace
  *     faults.ts  ──┘       └────────────┴──────────────┴── oracle.ts

@@ -6,7 +6,7 @@
 // Needs its own process: it registers module hooks.
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { replica } from "../../../../src/replica/index.ts";
+import { replica } from "../../../../src/integrations/merging/index.ts";
 import { assertClonesAgree, assertCorrect, assertDetected, seedsFrom } from "./batch.ts";
 import { loadVariant } from "./load.ts";
 import { FREQUENT_ROLLBACKS, MISTAKES, SMALL_LIMITS } from "./variants.ts";

@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { readFileSync } from "node:fs";
 import { test } from "node:test";
-import { replica } from "../../../../src/replica/index.ts";
+import { replica } from "../../../../src/integrations/merging/index.ts";
 import { applyPatches, filesOf } from "../../../simulation/mutation/patch.ts";
 import { assertClonesAgree, assertCorrect, assertDetected, MAX_SEEDS, SITUATIONS, seedsFrom } from "./batch.ts";
 import { loadVariant } from "./load.ts";
@@ -53,8 +53,8 @@ test("the patches of the soak test still apply", () => {
 });
 
 test("a patch that no longer applies fails", async () => {
-  const patch = { file: "src/replica/map.ts", text: "a line that is gone", replacement: "" };
+  const patch = { file: "src/integrations/merging/map.ts", text: "a line that is gone", replacement: "" };
   await assert.rejects(loadVariant({ name: "stale", patches: [patch] }), /must occur once, but occurs 0 times/);
-  const moved = { ...patch, file: "src/replica/moved.ts" };
+  const moved = { ...patch, file: "src/integrations/merging/moved.ts" };
   await assert.rejects(loadVariant({ name: "moved", patches: [moved] }), /which was not loaded/);
 });

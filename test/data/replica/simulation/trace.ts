@@ -1,5 +1,5 @@
 /** Prints the trace of one seed: `node test/data/replica/simulation/trace.ts SEED [VARIANT]`. */
-import { replica } from "../../../../src/replica/index.ts";
+import { replica } from "../../../../src/integrations/merging/index.ts";
 import { loadVariant } from "./load.ts";
 import { runSeed } from "./run-seed.ts";
 import {

@@ -1,4 +1,4 @@
-/** Patches of `src/replica`: the mistakes that the simulation must detect, and two changes that it must tolerate. */
+/** Patches of `src/integrations/merging`: the mistakes that the simulation must detect, and two changes that it must tolerate. */
 import type { Patch } from "../../../simulation/mutation/mutant.ts";
 import type { Property } from "./journal.ts";
 import type { Plan } from "./plan.ts";
@@ -19,7 +19,7 @@ export interface FaultyVariant extends Variant {
 }
 
 function patch(file: string, text: string, replacement: string): Patch {
-  return { file: `src/replica/${file}`, text, replacement };
+  return { file: `src/integrations/merging/${file}`, text, replacement };
 }
 
 /** With one process for each site and no write in doubt, only the loss of a site's data can make two writes collide. */

@@ -1,6 +1,6 @@
 /** The sites, processes and connections of one run. */
 import type { Kv } from "../../../../src/client/kv/kv.ts";
-import type { replica } from "../../../../src/replica/index.ts";
+import type { replica } from "../../../../src/integrations/merging/index.ts";
 import { SeededRandom } from "../../../../src/server/consensus/random.ts";
 import { createTestClock } from "../../../../src/simulator/virtual/testing/test-clock.ts";
 import type { Timeline } from "../../../../src/simulator/virtual/timeline.ts";
@@ -11,7 +11,7 @@ import { drawPlan, type Plan, pick } from "./plan.ts";
 import { Process, type Role } from "./process.ts";
 import { Site } from "./site.ts";
 
-/** `src/replica`, or a variant of it. */
+/** `src/integrations/merging`, or a variant of it. */
 export interface Build {
   readonly replica: typeof replica;
   /** If present, a copy of a site also resumes its processes from a memory snapshot. */

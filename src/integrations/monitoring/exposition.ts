@@ -1,0 +1,39 @@
+/** Renders the client's metrics in Prometheus' text format, without an OpenTelemetry SDK. */
+import type { Store } from "../../client/connection/store.ts";
+import { type Attributes, OBSERVED } from "../../client/telemetry/instruments.ts";
+import { collect, type TimingSink } from "../../client/telemetry/meter.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
+import { type Histogram, type Labels, Metrics } from "../../shared/metrics/metrics.ts";
+
+/** Like the counters, the histograms belong to the process. */
+const timings = new Metrics();
+const families = new Map<string, (labels: Labels) => Histogram>();
+
+export const timingSink: TimingSink = ({ name, description, buckets }, attributes) => {
+  const family = families.get(name) ?? timings.histograms(`${underscored(name)}_seconds`, description, buckets);
+  families.set(name, family);
+  const histogram = family(labelsOf(attributes));
+  return (seconds) => histogram.observe(seconds);
+};
+
+export async function exposition(store: Store): Promise<string> {
+  const samples = await collect([store], (message) =>
+    logOf(store.clock).warnOnce(message, "QUORATE_METRICS", message.split(": ")[0]),
+  );
+  const page = new Metrics();
+  for (const [name, { type, unit, description }] of Object.entries(OBSERVED)) {
+    const suffix = `${unit === "s" ? "_seconds" : ""}${type === "counter" ? "_total" : ""}`;
+    page.collected(type, underscored(name) + suffix, description, () =>
+      samples.filter(([each]) => each === name).map(([, attributes, value]) => [labelsOf(attributes), value]),
+    );
+  }
+  return page.text() + timings.text();
+}
+
+function underscored(name: string): string {
+  return name.replaceAll(".", "_");
+}
+
+function labelsOf(attributes: Attributes): Labels {
+  return Object.fromEntries(Object.entries(attributes).map(([name, value]) => [underscored(name), value]));
+}
