@@ -23,7 +23,7 @@ if (name === "" || file === undefined) {
 }
 
 // The bank's ten processes share one bundle of the library. Its children inherit the variable.
-const BUNDLED = ["index", "dashboard/index"];
+const BUNDLED = ["index", "dashboard/server/index"];
 if (name === "bank") {
   process.stdout.write("Bundling the library for the bank's processes\n");
   const { bundleLibrary } = await import("./example-bundle.mjs");

@@ -22,6 +22,8 @@ const TASKS = "src/work/tasks";
 const FRONT_END = `^src/(${FRONT_ENDS.join("|")})/`;
 /** The members through which a public handle reaches a type's keys and formats without an import. */
 const TYPE_INTERNALS = /\b(typeContext|childType)\b/;
+/** It has its own compiler settings, and no other source imports it. */
+const BROWSER_APP = "src/dashboard/app";
 const NEST = "node_modules/@nestjs/";
 const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-no-pkg", "npm-unknown"];
 
@@ -31,13 +33,16 @@ const NPM = ["npm", "npm-dev", "npm-optional", "npm-peer", "npm-bundled", "npm-n
  * files and imports checked
  */
 export async function checkImports(root) {
-  const files = globSync("src/**/*.ts", { cwd: root }).map((file) => file.replaceAll("\\", "/"));
+  const files = globSync("src/**/*.ts", { cwd: root, exclude: [`${BROWSER_APP}/**`] }).map((file) =>
+    file.replaceAll("\\", "/"),
+  );
   const { output } = await cruise(
     ["src"],
     {
       baseDir: root,
       validate: true,
       ruleSet: { forbidden: rules() },
+      exclude: { path: `^${BROWSER_APP}/` },
       doNotFollow: { path: "node_modules" },
       tsPreCompilationDeps: true,
       // src/package.json lists no dependencies.
@@ -119,7 +124,7 @@ function rules() {
     forbidden(
       "dev-package",
       // build-app.ts may import development dependencies, because the package ships its output and not the file itself.
-      { path: "^src/", pathNot: [TEST_CODE, "^src/dashboard/build-app\\.ts$"] },
+      { path: "^src/", pathNot: [TEST_CODE, "^src/dashboard/server/build-app\\.ts$"] },
       { dependencyTypes: ["npm-dev", "npm-no-pkg", "npm-unknown"], dependencyTypesNot: ["npm-peer"] },
     ),
     // A peer dependency might not be installed, so only its types can be imported. `loadPeer` loads the code.

@@ -108,7 +108,7 @@ const VIOLATIONS = [
   ["layer 0 importing a module", "src/errors.ts", 'import "./shared/wire/kv.ts";', "layer 0"],
   ["a module importing the entry point", "src/integrations/monitoring/a.ts", 'import "../index.ts";', "layer 9"],
   ["the CLI importing the code of the entry point", "src/cli/main.ts", 'import "../index.ts";', "entry-point-code"],
-  ...["cli", "dashboard", "integrations/http"].map((frontEnd) => [
+  ...["cli", "dashboard/server", "integrations/http"].map((frontEnd) => [
     `${frontEnd} importing a type from inside work/`,
     `src/${frontEnd}/a.ts`,
     'import type { T } from "../client/work/tasks/tasks.ts";',

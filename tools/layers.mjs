@@ -10,7 +10,7 @@ export const MODULES = {
   cli: { layer: 10 },
   "simulator/testkit": { layer: 10 },
   "integrations/nestjs": { layer: 10, usesEntryPoints: true },
-  dashboard: { layer: 9, usesEntryPoints: true, sameLayer: ["integrations/encryption"] },
+  "dashboard/server": { layer: 9, usesEntryPoints: true, sameLayer: ["integrations/encryption"] },
   "integrations/monitoring": { layer: 9 },
   "integrations/isolated": { layer: 9 },
   "integrations/http": { layer: 9 },
@@ -74,7 +74,7 @@ export const QUEUE_FOLDERS = ["store", "fleet", "claims", "delivery", "eager", "
  * The modules through which operators act. Of `work`, they import only `WORK_ENTRIES`, so that each rule about stored
  * tasks has one implementation. They take the public types from the package's entry points.
  */
-export const FRONT_ENDS = ["cli", "dashboard", "integrations/http"];
+export const FRONT_ENDS = ["cli", "dashboard/server", "integrations/http"];
 
 /** The entry files of `work`, at most five. */
 export const WORK_ENTRIES = ["operations.ts", "inputs.ts", "display.ts", "hosting.ts", "backup.ts"];

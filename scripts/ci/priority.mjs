@@ -33,7 +33,7 @@ export const SUBJECTS = {
   etcd: [...ETCD_API, "src/cli/etcd-snapshot", "src/client/connection"],
   "etcd/conformance": ETCD_API,
   "etcd/interop": ETCD_API,
-  "integrations/dashboard": ["dashboard", "src/dashboard"],
+  "integrations/dashboard": ["src/dashboard"],
   "integrations/frameworks": ["scripts/package", "src/integrations/nestjs"],
   "integrations/http": ["src/integrations/http"],
   "integrations/platforms": ["scripts/package", "src/shared/node"],

@@ -2,7 +2,7 @@
 // Rolldown keeps class and function names without a run-time cost, so stack traces stay readable.
 import { existsSync, realpathSync, writeFileSync } from "node:fs";
 import { join, sep } from "node:path";
-import { buildApp } from "../../src/dashboard/build-app.ts";
+import { buildApp } from "../../src/dashboard/server/build-app.ts";
 import { compactChunks } from "./compact.mjs";
 import {
   cliFileUrls,

@@ -31,7 +31,7 @@ export function inlineChild(script) {
 /** Replaces the module that builds the dashboard's browser application with a module that embeds the built assets. */
 export function inlineDashboard(assets) {
   const code = `export async function loadAssets() { return ${JSON.stringify(assets)}; }`;
-  return replaceModule("inline-dashboard", "dashboard/assets.ts", "loadAssets", code);
+  return replaceModule("inline-dashboard", "dashboard/server/assets.ts", "loadAssets", code);
 }
 
 /** Embeds the SQL of the PostgreSQL schema. */

@@ -1,8 +1,8 @@
 /** How partitions whose handlers keep failing are stored, counted and shown. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { getLock, listLocks } from "../../src/dashboard/routes/locks.ts";
-import { getOverview } from "../../src/dashboard/routes/overview.ts";
+import { getLock, listLocks } from "../../src/dashboard/server/routes/locks.ts";
+import { getOverview } from "../../src/dashboard/server/routes/overview.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { createMonitor } from "../../src/integrations/monitoring/index.ts";
 import { Fleet, TTL_MS, untilAborted } from "./partition-fleet.ts";

@@ -1,7 +1,7 @@
 /** Which descendants `cancel()`, `cancelAll()` and the dashboard's bulk action cancel, and which they leave. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changeMatchingTasks, findTasks } from "../../src/dashboard/routes/task-matches.ts";
+import { changeMatchingTasks, findTasks } from "../../src/dashboard/server/routes/task-matches.ts";
 import { setUp } from "../workflows/fixture.ts";
 import { never } from "../workflows/handler-fixture.ts";
 

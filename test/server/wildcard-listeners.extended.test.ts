@@ -10,7 +10,7 @@ import { readFileSync } from "node:fs";
 import { connect as dial } from "node:net";
 import { join } from "node:path";
 import { type TestContext, test } from "node:test";
-import { serveDashboard } from "../../src/dashboard/server.ts";
+import { serveDashboard } from "../../src/dashboard/server/server.ts";
 import { connect, serveDns } from "../../src/index.ts";
 import { startMember } from "../../src/server/member/member.ts";
 import type { MemberOptions } from "../../src/server/member/member-options.ts";

@@ -5,7 +5,7 @@ import { once } from "node:events";
 import { test } from "node:test";
 import { putRequest } from "../../src/client/kv/requests.ts";
 import { NonRetryableError, snooze, unavailable } from "../../src/core.ts";
-import { getActivity } from "../../src/dashboard/routes/activity.ts";
+import { getActivity } from "../../src/dashboard/server/routes/activity.ts";
 import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { createMonitor } from "../../src/integrations/monitoring/index.ts";
 import { setUp } from "./fixture.ts";

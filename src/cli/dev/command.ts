@@ -2,7 +2,7 @@
 import { relative, resolve } from "node:path";
 import { fileURLToPath } from "node:url";
 import type { Command } from "commander";
-import type { DashboardServer } from "../../dashboard/server.ts";
+import type { DashboardServer } from "../../dashboard/server/server.ts";
 import { engineNames } from "../../server/consensus/engine-names.ts";
 import { setHelp } from "../commands/help.ts";
 import { parseEngineName } from "../engine-name.ts";

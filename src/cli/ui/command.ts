@@ -2,7 +2,7 @@
 import { randomBytes } from "node:crypto";
 import { once } from "node:events";
 import type { Command } from "commander";
-import { parseHost } from "../../dashboard/origin.ts";
+import { parseHost } from "../../dashboard/server/origin.ts";
 import { openQuorate } from "../client-options.ts";
 import { addClientOptions, connectionOf, storeOptions } from "../client-settings.ts";
 import { setHelp } from "../commands/help.ts";

@@ -1,6 +1,6 @@
 /** Starts the dashboard's server for `quorate ui` and `quorate dev`. */
-import type { DashboardOptions } from "../../dashboard/index.ts";
-import type { DashboardServer } from "../../dashboard/server.ts";
+import type { DashboardOptions } from "../../dashboard/server/index.ts";
+import type { DashboardServer } from "../../dashboard/server/server.ts";
 import { isError } from "../../errors.ts";
 import { oneLine, usageError } from "../failure.ts";
 
@@ -13,7 +13,7 @@ export async function listen(
   options: DashboardOptions,
   token?: string,
 ): Promise<DashboardServer> {
-  const { serveDashboard } = await import("../../dashboard/server.ts");
+  const { serveDashboard } = await import("../../dashboard/server/server.ts");
   let failure: unknown;
   for (const port of ports) {
     try {

@@ -3,7 +3,7 @@
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
 import { All, Inject, Req, Res } from "@nestjs/common";
-import { createDashboard, type Dashboard, type DashboardOptions } from "../../dashboard/index.ts";
+import { createDashboard, type Dashboard, type DashboardOptions } from "../../dashboard/server/index.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 
 /** Express extends Node's objects, and Fastify wraps them. */

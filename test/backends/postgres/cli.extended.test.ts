@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/backends/postgres/index.ts";
 import { SCHEMA_VERSION } from "../../../src/backends/postgres/sql/migrations.ts";
-import { createDashboard } from "../../../src/dashboard/index.ts";
+import { createDashboard } from "../../../src/dashboard/server/index.ts";
 import { connect as connectCluster } from "../../../src/index.ts";
 import { quorate, RunningCommand } from "../../cli/command.ts";
 import { eventually } from "../../support/eventually.ts";

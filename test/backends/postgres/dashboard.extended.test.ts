@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/backends/postgres/index.ts";
-import { ROUTES } from "../../../src/dashboard/api.ts";
+import { ROUTES } from "../../../src/dashboard/server/api.ts";
 import { RunningCommand } from "../../cli/command.ts";
 import { CHROMIUM, launchBrowser, openPage } from "../../integrations/dashboard/browser.ts";
 import { caller, FAILED, NOW, WAITING } from "../../integrations/dashboard/fixture.ts";

@@ -6,7 +6,7 @@ import { Readable } from "node:stream";
 import { after, before, mock, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { run } from "../../../src/cli/program.ts";
-import { BUTTONS } from "../../../src/dashboard/advice.ts";
+import { BUTTONS } from "../../../src/dashboard/server/advice.ts";
 import { FAILED, NOW, startDashboard } from "../../integrations/dashboard/fixture.ts";
 
 const warnings: string[] = [];

@@ -1,7 +1,7 @@
 /** Sends values that look like markers through HTTP, the dashboard and SQL, all of which have the keys. */
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { taskApi } from "../../../src/integrations/http/index.ts";
 import { openSchema, WAIT } from "../../backends/postgres/inbox-fixture.ts";

@@ -7,7 +7,7 @@ import { after, before, describe, test } from "node:test";
 import type { Locator, Page } from "playwright-core";
 import { z } from "zod";
 import { connect } from "../../../src/backends/postgres/index.ts";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { type Quorate, saga, start } from "../../../src/index.ts";
 import { RunningCommand } from "../../cli/command.ts";
 import { eventually } from "../../support/eventually.ts";

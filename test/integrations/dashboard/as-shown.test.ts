@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { z } from "zod";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { CHANGED, caller, type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 

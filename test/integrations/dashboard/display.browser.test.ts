@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { join } from "node:path";
 import { after, before, describe, it } from "node:test";
 import { connect } from "../../../src/backends/postgres/index.ts";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { refused, saga } from "../../../src/index.ts";
 import { quorate, RunningCommand } from "../../cli/command.ts";
 import { eventually } from "../../support/eventually.ts";

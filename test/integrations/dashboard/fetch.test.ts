@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { request } from "node:http";
 import { text } from "node:stream/consumers";
 import { after, test } from "node:test";
-import { createDashboard } from "../../../src/dashboard/index.ts";
+import { createDashboard } from "../../../src/dashboard/server/index.ts";
 import { startDashboard } from "./fixture.ts";
 import { listen } from "./mounted.ts";
 

@@ -2,10 +2,10 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import type { DashboardOptions } from "../../../src/dashboard/index.ts";
-import type { ErrorBody, Input, Output, RouteName } from "../../../src/dashboard/protocol.ts";
-import type { AsOf, Shown } from "../../../src/dashboard/routes/as-shown.ts";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import type { DashboardOptions } from "../../../src/dashboard/server/index.ts";
+import type { ErrorBody, Input, Output, RouteName } from "../../../src/dashboard/server/protocol.ts";
+import type { AsOf, Shown } from "../../../src/dashboard/server/routes/as-shown.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { connect, type Quorate, start } from "../../../src/index.ts";
 import { freeUrl } from "../../support/ports.ts";
 

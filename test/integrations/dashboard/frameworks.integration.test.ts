@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { createRequire } from "node:module";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { createDashboard } from "../../../src/dashboard/index.ts";
+import { createDashboard } from "../../../src/dashboard/server/index.ts";
 import { missing } from "../../support/programs.ts";
 import { post, startDashboard } from "./fixture.ts";
 import { assertMounted, listen } from "./mounted.ts";

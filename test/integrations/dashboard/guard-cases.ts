@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import type { Page } from "playwright-core";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
-import type { ActionName } from "../../../src/dashboard/protocol.ts";
+import type { ActionName } from "../../../src/dashboard/server/protocol.ts";
 import { NonRetryableError, type Quorate, refused, saga } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import type { Call } from "./fixture.ts";

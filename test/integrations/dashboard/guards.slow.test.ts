@@ -1,7 +1,7 @@
 /** Every action of the dashboard leaves a subject alone that has changed since it was shown, and changes one that has not. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { ROUTES } from "../../../src/dashboard/api.ts";
+import { ROUTES } from "../../../src/dashboard/server/api.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { CASES, keysOf } from "./guard-cases.ts";
 

@@ -1,7 +1,7 @@
 /** Tests the dashboard of a cluster with authentication enabled, on Quorate and on etcd. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { createDashboard } from "../../../src/dashboard/index.ts";
+import { createDashboard } from "../../../src/dashboard/server/index.ts";
 import { connect } from "../../../src/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -1,9 +1,9 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { getOverview } from "../../../src/dashboard/routes/overview.ts";
-import { listServices } from "../../../src/dashboard/routes/services.ts";
-import { listTransactions } from "../../../src/dashboard/routes/transactions.ts";
+import { getOverview } from "../../../src/dashboard/server/routes/overview.ts";
+import { listServices } from "../../../src/dashboard/server/routes/services.ts";
+import { listTransactions } from "../../../src/dashboard/server/routes/transactions.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
 import { auditKeyAt } from "../../../src/transactions/coordinator/records.ts";
 import { conflict } from "../../../src/transactions/errors.ts";

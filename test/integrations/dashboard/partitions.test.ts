@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { getLock, listLocks } from "../../../src/dashboard/routes/locks.ts";
+import { getLock, listLocks } from "../../../src/dashboard/server/routes/locks.ts";
 import { addClient } from "../../jobs/program.ts";
 
 test("the dashboard pages through partitions, unowned ones first", async () => {

@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { z } from "zod";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { NonRetryableError } from "../../../src/index.ts";
 import { RunningCommand } from "../../cli/command.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { defineOrders } from "../../cli/repair/orders.ts";
 import { OLD, oldCodec } from "../../data/encryption/sample-keys.ts";
 import { ETCDCTL, missing, output } from "../../support/programs.ts";

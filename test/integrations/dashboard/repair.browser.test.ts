@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { json } from "node:stream/consumers";
 import { after, before, describe, test } from "node:test";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { defineOrders } from "../../cli/repair/orders.ts";
 import { missing } from "../../support/programs.ts";
 import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";

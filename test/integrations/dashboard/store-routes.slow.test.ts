@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import * as fc from "fast-check";
-import { escapeBytes, unescapeBytes } from "../../../src/dashboard/routes/escaped-bytes.ts";
+import { escapeBytes, unescapeBytes } from "../../../src/dashboard/server/routes/escaped-bytes.ts";
 import { refused, saga } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";

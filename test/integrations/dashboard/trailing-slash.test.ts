@@ -4,7 +4,7 @@ import { once } from "node:events";
 import { get } from "node:http";
 import { text } from "node:stream/consumers";
 import { test } from "node:test";
-import { createDashboard } from "../../../src/dashboard/index.ts";
+import { createDashboard } from "../../../src/dashboard/server/index.ts";
 import { Dashboards, QuorateDashboardController } from "../../../src/integrations/nestjs/dashboard-controller.ts";
 import { linksBelow, linksOf, listen } from "./mounted.ts";
 

@@ -3,8 +3,8 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { NonRetryableError, unavailable } from "../../../src/core.ts";
-import { checkOnce, sampleChecks } from "../../../src/dashboard/checks/sample.ts";
-import { listStuckSagas } from "../../../src/dashboard/routes/transactions.ts";
+import { checkOnce, sampleChecks } from "../../../src/dashboard/server/checks/sample.ts";
+import { listStuckSagas } from "../../../src/dashboard/server/routes/transactions.ts";
 import { addClient, countKeysRead } from "../../jobs/program.ts";
 import { stuckSaga } from "./incident-data.ts";
 

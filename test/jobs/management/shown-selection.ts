@@ -1,5 +1,5 @@
 /** Counts and changes tasks through the dashboard's routes, as its page does. */
-import { changeMatchingTasks, findTasks, orderTasks } from "../../../src/dashboard/routes/task-matches.ts";
+import { changeMatchingTasks, findTasks, orderTasks } from "../../../src/dashboard/server/routes/task-matches.ts";
 
 /** The batches are cut into pieces of two, so that a small selection depends on their order too. */
 export async function fromDashboard(q, types: readonly string[], operation, filter = {}): Promise<number> {

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
-import { serveDashboard } from "../../../src/dashboard/server.ts";
+import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import { unavailable } from "../../../src/index.ts";
 import { taskApi } from "../../../src/integrations/http/index.ts";
 import { createMonitor } from "../../../src/integrations/monitoring/index.ts";

@@ -1,5 +1,5 @@
 /** Checked by the compiler, never run: `fetch` needs no check. */
-import type { Dashboard } from "../../../src/dashboard/index.ts";
+import type { Dashboard } from "../../../src/dashboard/server/index.ts";
 
 declare const dashboard: Dashboard;
 declare const request: Request;

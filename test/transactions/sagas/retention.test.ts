@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Quorate } from "../../../src/client/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { refused, saga, tcc } from "../../../src/core.ts";
-import { listStuckSagas } from "../../../src/dashboard/routes/transactions.ts";
+import { listStuckSagas } from "../../../src/dashboard/server/routes/transactions.ts";
 
 const DAY_MS = 86_400_000;
 

@@ -1,7 +1,7 @@
 /** `retryFailed()` runs a failed child only while that is of use to its parent. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changeMatchingTasks, findTasks } from "../../../src/dashboard/routes/task-matches.ts";
+import { changeMatchingTasks, findTasks } from "../../../src/dashboard/server/routes/task-matches.ts";
 import { never, setUpHandler } from "../handler-fixture.ts";
 
 const ignore = () => undefined;

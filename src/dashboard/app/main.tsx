@@ -1,0 +1,31 @@
+/** The dashboard's browser app. It talks only to the routes of `src/dashboard/server/`, and renders stored data only as text. */
+import "./styles.css";
+import { type ReactNode, useEffect, useState } from "react";
+import { createRoot } from "react-dom/client";
+import type { SessionInfo } from "../server/protocol.ts";
+import { events } from "./api.ts";
+import { usePolled } from "./live.ts";
+import { Login } from "./login.tsx";
+import { Shell } from "./shell.tsx";
+// Last, because it overrides the rules of the pages.
+import "./phone.css";
+
+function App(): ReactNode {
+  const session = usePolled<SessionInfo>("session", {}, 5_000);
+  const [expired, setExpired] = useState(false);
+  useEffect(() => {
+    const expire = (): void => setExpired(true);
+    events.addEventListener("unauthenticated", expire);
+    return () => events.removeEventListener("unauthenticated", expire);
+  }, []);
+  return expired || session.data?.loginRequired ? <Login /> : <Shell session={session} />;
+}
+
+// The server has turned the token of `quorate ui` into a cookie, so keep it out of copied links.
+const url = new URL(location.href);
+if (url.searchParams.has("token")) {
+  url.searchParams.delete("token");
+  history.replaceState(null, "", url);
+}
+
+createRoot(document.getElementById("root") as HTMLElement).render(<App />);

@@ -1,0 +1,131 @@
+/** The forms that create and edit a key. They store their text as it is, unless the user asks for escapes. */
+import { type ReactNode, useState } from "react";
+import type { Input, Output } from "../../server/protocol.ts";
+import type { KeyVersion } from "../../server/routes/keys.ts";
+import { Action, Checkbox, Code, FormCard, Notice, navigate, post, useLive } from "../components/index.ts";
+import { ESCAPES, escapedName, typedName } from "./key-names.ts";
+
+type Value = Pick<KeyVersion, "value" | "escaped">;
+
+const ALREADY_STORED = "The key already has this value.";
+
+async function save(input: Input<"putKey">, onSaved: () => void): Promise<Output<"putKey">> {
+  const result = await post("putKey", input);
+  onSaved();
+  return result;
+}
+
+function ValueFields({
+  draft,
+  autoFocus = false,
+  onChange,
+}: {
+  draft: Value;
+  autoFocus?: boolean;
+  onChange: (draft: Value) => void;
+}): ReactNode {
+  return (
+    <>
+      <label>
+        Value
+        <textarea
+          rows={8}
+          autoFocus={autoFocus}
+          spellCheck={false}
+          value={draft.value}
+          onChange={({ target }) => onChange({ ...draft, value: target.value })}
+        />
+      </label>
+      <Checkbox
+        label={`The content has escapes: ${ESCAPES}`}
+        checked={draft.escaped}
+        onChange={(escaped) => onChange({ ...draft, escaped })}
+      />
+    </>
+  );
+}
+
+export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
+  const [name, setName] = useState(typedName(prefix) ?? prefix);
+  const [hasEscapes, setHasEscapes] = useState(typedName(prefix) === undefined);
+  const [draft, setDraft] = useState<Value>({ value: "", escaped: false });
+  const key = hasEscapes ? name : escapedName(name);
+  return (
+    <FormCard title="Name and content">
+      <label>
+        Key
+        <input
+          className="mono"
+          autoFocus
+          spellCheck={false}
+          value={name}
+          onChange={({ target }) => setName(target.value)}
+        />
+      </label>
+      <Checkbox label="The name has escapes" checked={hasEscapes} onChange={setHasEscapes} />
+      <ValueFields draft={draft} onChange={setDraft} />
+      <div className="row">
+        <Action
+          label="Create"
+          submits
+          disabled={name === ""}
+          run={() => save({ key, ...draft, revision: 0 }, () => navigate("keys", { key }))}
+          done={({ duplicate }) => (duplicate ? ALREADY_STORED : "Key created")}
+        />
+      </div>
+    </FormCard>
+  );
+}
+
+/** Says what a save does differently from one at the start of the edit, because it keeps the key's current lease. */
+function leaseWarning({ lease }: KeyVersion, latest: KeyVersion | null): string | undefined {
+  if (lease === (latest?.lease ?? null)) return undefined;
+  if (latest === null) return "The key had a lease, and is gone. Saving creates a permanent key without a lease.";
+  if (latest.lease === null) return "The key no longer has a lease. Saving keeps it as a permanent key.";
+  return `The key is now attached to the lease ${latest.lease}. Your value is deleted when that lease expires.`;
+}
+
+export function KeyEditor({
+  name,
+  original,
+  onClose,
+}: {
+  name: string;
+  original: KeyVersion;
+  onClose: () => void;
+}): ReactNode {
+  const [draft, setDraft] = useState<Value>({ value: original.value, escaped: original.escaped });
+  const [revision, setRevision] = useState(original.revision);
+  // The page below may show an old revision.
+  const { data: latest = original } = useLive("getKey", { key: name, revision: 0 });
+  const latestRevision = latest?.revision ?? 0;
+  const warning = leaseWarning(original, latest);
+  return (
+    <FormCard title={revision === 0 ? "Creating the key again" : `Editing revision ${revision}`}>
+      {latestRevision !== revision && (
+        <Notice tone="warn">
+          The key changed after you started editing.{" "}
+          {latest === null ? "It was deleted." : `Compare your draft with its value at revision ${latest.revision}:`}
+          {latest && <Code>{latest.value}</Code>}{" "}
+          <button type="button" onClick={() => setRevision(latestRevision)}>
+            Keep my draft
+          </button>
+        </Notice>
+      )}
+      {warning && <Notice tone="warn">{warning}</Notice>}
+      <ValueFields draft={draft} autoFocus onChange={setDraft} />
+      <div className="row">
+        <Action
+          label="Save"
+          submits
+          confirm={latestRevision === revision ? warning : undefined}
+          run={() => save({ key: name, ...draft, revision }, onClose)}
+          done={({ duplicate }) => (duplicate ? ALREADY_STORED : "Key saved")}
+        />
+        <button type="button" onClick={onClose}>
+          Cancel
+        </button>
+      </div>
+    </FormCard>
+  );
+}

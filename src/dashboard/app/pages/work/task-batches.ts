@@ -1,0 +1,39 @@
+/** Asks the server for the order of a bulk action, so that no task fails or runs because another has changed before it. */
+import type { BulkOperation, Matches } from "../../../server/routes/task-matches.ts";
+import { formatCount, get } from "../../components/index.ts";
+
+interface Listed {
+  readonly type: string;
+  readonly id: string;
+  readonly stage: Matches["tasks"][number]["stage"];
+}
+
+export const BATCH = 50;
+/** Their IDs fit in one request. */
+const MAX_ORDERED = 100_000;
+
+export async function inBatches<Task extends Listed>(
+  operation: BulkOperation,
+  tasks: readonly Task[],
+): Promise<Task[][]> {
+  if (tasks.length > MAX_ORDERED) {
+    const remedy = "narrow the filter, or use the command quorate task with --all";
+    throw new Error(`the dashboard can order at most ${formatCount(MAX_ORDERED)} tasks: ${remedy}`);
+  }
+  const byName = new Map<string, Task>();
+  const stages = new Map<string, Omit<Listed, "id"> & { readonly ids: string[] }>();
+  for (const task of tasks) {
+    const { type, stage, id } = task;
+    byName.set(JSON.stringify([type, id]), task);
+    const group = stages.get(`${stage} ${type}`) ?? { type, stage, ids: [] };
+    group.ids.push(id);
+    stages.set(`${stage} ${type}`, group);
+  }
+  const batches = await get("orderTasks", { operation, stages: [...stages.values()] });
+  return batches.map(({ type, ids }) => ids.flatMap((id) => byName.get(JSON.stringify([type, id])) ?? []));
+}
+
+/** For the actions that no other task reacts to. They have no limit. */
+export function inAnyOrder<Task>(tasks: readonly Task[]): Task[][] {
+  return Array.from({ length: Math.ceil(tasks.length / BATCH) }, (_, at) => tasks.slice(at * BATCH, (at + 1) * BATCH));
+}

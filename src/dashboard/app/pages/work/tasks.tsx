@@ -1,0 +1,236 @@
+import type { ReactNode } from "react";
+import type { TaskPage, TaskState } from "../../../../index.ts";
+import type { TaskTypeRow } from "../../../server/routes/tasks.ts";
+import {
+  Card,
+  Empty,
+  formatDuration,
+  formatName,
+  href,
+  Loaded,
+  Notice,
+  navigate,
+  Page,
+  Pager,
+  post,
+  Tabs,
+  Time,
+  useLive,
+  usePager,
+  useParams,
+  useSelection,
+} from "../../components/index.ts";
+import { Activity } from "./activity.tsx";
+import { FailedTaskActions } from "./failed-tasks.tsx";
+import { KeyPauseNotice } from "./key-pause.tsx";
+import { OutageNotice } from "./outages.tsx";
+import { Count, NameTable, NoWorkerNotice, PauseAction, StatusBadge, WorkerCount } from "./parts.tsx";
+import { TaskDetails } from "./task-details.tsx";
+import { FoundTasks, TaskFinder } from "./task-finder.tsx";
+import { TaskKeysPage } from "./task-keys.tsx";
+import { TaskMatches } from "./task-matches.tsx";
+import { hasFields, PrefixField, TaskSearch, useContinuedSearch, useTaskSearch } from "./task-search.tsx";
+import { DifferingWorkersNotice, TaskSettingsPage } from "./task-settings.tsx";
+import { STAGES, STATES } from "./task-state.tsx";
+import { SubmitButton, SubmitPage } from "./task-submit.tsx";
+import { type ListedTask, TaskTable } from "./task-table.tsx";
+
+export function TasksPage(): ReactNode {
+  const { type, id, view } = useParams();
+  if (view === "submit") return <SubmitPage key={type} type={type} />;
+  if (type === undefined) return <TypeList />;
+  if (view === "keys") return <TaskKeysPage key={type} type={type} />;
+  if (view === "settings") return <TaskSettingsPage key={type} type={type} />;
+  if (id === undefined) return <TaskList key={type} type={type} />;
+  return <TaskDetails key={JSON.stringify([type, id])} type={type} id={id} />;
+}
+
+function PauseType({ row: { name, paused, pauseRevision } }: { row: TaskTypeRow }): ReactNode {
+  return (
+    <PauseAction
+      kind="task"
+      name={name}
+      paused={paused}
+      set={(to) => post("setTaskTypePaused", { type: name, paused: to, pauseRevision })}
+    />
+  );
+}
+
+function TypeList(): ReactNode {
+  const { search, id, labels } = useParams();
+  const pager = usePager(search);
+  const live = useLive("listTaskTypes", { search, after: pager.cursor });
+  return (
+    <Page
+      title="Tasks"
+      actions={
+        <>
+          <TaskFinder />
+          <SubmitButton />
+        </>
+      }
+    >
+      {(id || labels) && <FoundTasks by={id ? { id } : { labels }} />}
+      <NameTable
+        path="tasks"
+        noun="task types"
+        hint="Submit a task with q.tasks.type(name).submit(input)."
+        live={live}
+        pager={pager}
+        columns={[
+          {
+            header: "Type",
+            cell: ({ name, counts }) => (
+              <>
+                <a href={href("tasks", { type: name })}>{formatName(name)}</a>
+                <div className="state-bar" aria-hidden="true">
+                  {STATES.map(
+                    ({ state, tone }) =>
+                      counts[state] > 0 && <span key={state} data-tone={tone} style={{ flexGrow: counts[state] }} />,
+                  )}
+                </div>
+              </>
+            ),
+          },
+          { header: "Status", cell: (row) => <StatusBadge {...row} /> },
+          { header: "Workers", numeric: true, cell: (row) => <WorkerCount {...row} /> },
+          {
+            header: "Runnable",
+            numeric: true,
+            cell: ({ stages }) => <Count value={stages.runnable.count} isLowerBound={!stages.runnable.isExact} />,
+          },
+          ...STATES.map(({ state, label }) => ({
+            header: label,
+            numeric: true,
+            cell: ({ name, counts, lowerBounds }: TaskTypeRow) =>
+              counts[state] === 0 && !lowerBounds.includes(state) ? (
+                <Count value={0} />
+              ) : (
+                <a
+                  href={href("tasks", { type: name, state })}
+                  aria-label={`${lowerBounds.includes(state) ? "at least " : ""}${counts[state]} ${state}`}
+                >
+                  <Count value={counts[state]} bad={state === "failed"} isLowerBound={lowerBounds.includes(state)} />
+                </a>
+              ),
+          })),
+          { header: "Actions", cell: (row) => <PauseType row={row} /> },
+        ]}
+      />
+    </Page>
+  );
+}
+
+function describeOrder(state: TaskState | undefined, sortedBy: TaskPage["sortedBy"]): string {
+  if (sortedBy === "id") {
+    return "Too many tasks to sort by time. They are in descending ID order, which is newest first for generated IDs.";
+  }
+  return state === undefined ? "Newest submission first." : "Newest first, by when they reached this state.";
+}
+
+function TaskList({ type }: { type: string }): ReactNode {
+  const { prefix, period, ...wanted } = useParams();
+  const search = useTaskSearch();
+  const isSearch = hasFields(search);
+  const kept = { type, prefix, period, ...search };
+  const selectedStage = STAGES.find((entry) => entry.stage === wanted.stage);
+  const selected = selectedStage ?? STATES.find((entry) => entry.state === wanted.state);
+  const stage = selectedStage?.stage;
+  const state = selected?.state;
+  const filter = { type, state, stage, prefix, ...search };
+  const pager = usePager(JSON.stringify(filter));
+  const selection = useSelection<ListedTask>(JSON.stringify(filter));
+  const { data: summary, error } = useLive("getTaskType", { type, withSettings: true });
+  const live = useLive("listTasks", { ...filter, cursor: pager.cursor }, isSearch ? 30_000 : 2_000);
+  useContinuedSearch(isSearch ? live.data : undefined, pager);
+  const total = summary && Object.values(summary.counts).reduce((sum, count) => sum + count);
+  const tabs = [{ label: "All", state: undefined }, ...STATES].map((tab) => ({
+    label: tab.label,
+    href: href("tasks", { ...kept, state: tab.state }),
+    current: tab.state === state,
+    count: tab.state ? summary?.counts[tab.state] : total,
+    isLowerBound: summary?.lowerBounds.some((bounded) => tab.state === undefined || bounded === tab.state),
+  }));
+  const stageTabs = STAGES.map((tab) => ({
+    label: tab.label,
+    href: href("tasks", { ...kept, stage: tab.stage }),
+    current: tab.stage === stage,
+    count: summary?.stages.counts[tab.stage],
+    isLowerBound: summary?.stages.lowerBounds.includes(tab.stage),
+  }));
+  const runnable = summary?.stages.runnable;
+  const oldestReadyMs = summary?.stages.oldestReadyMs ?? null;
+  return (
+    <Page
+      title={formatName(type)}
+      crumbs={[{ label: "Tasks", href: href("tasks") }]}
+      actions={
+        summary && (
+          <>
+            {summary.counts.failed > 0 && <FailedTaskActions type={type} />}
+            <button type="button" onClick={() => navigate("tasks", { type, view: "keys" })}>
+              Limits by key
+            </button>
+            <button type="button" onClick={() => navigate("tasks", { type, view: "settings" })}>
+              Settings
+            </button>
+            <SubmitButton type={type} />
+            <PauseType row={summary} />
+          </>
+        )
+      }
+    >
+      {summary?.paused && <Notice tone="warn">This task type is paused. Workers start no new tasks.</Notice>}
+      {search.key !== undefined && <KeyPauseNotice type={type} name={search.key} />}
+      {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}
+      {summary && <OutageNotice {...summary} />}
+      {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
+      {summary?.stored && <DifferingWorkersNotice type={type} stored={summary.stored} />}
+      <Tabs label="State" tabs={tabs} />
+      <Tabs label="Stage" tabs={stageTabs} />
+      {runnable && runnable.count !== summary?.stages.counts.ready && (
+        <p className="muted">
+          Runnable within their keys' limits: <Count value={runnable.count} isLowerBound={!runnable.isExact} />.
+          {runnable.oldestMs !== null && ` The oldest has waited ${formatDuration(runnable.oldestMs)}.`}
+        </p>
+      )}
+      {oldestReadyMs !== null && (
+        <p className="muted">The oldest ready task has waited {formatDuration(oldestReadyMs)}.</p>
+      )}
+      <Card title={`${selected?.label ?? "All"} tasks`} actions={<PrefixField />}>
+        <TaskSearch />
+        <TaskMatches filter={filter} />
+        <Loaded live={live}>
+          {({ tasks, cursor, sortedBy, reached }) => (
+            <>
+              {tasks.length > 0 && <p className="table-note muted">{describeOrder(state, sortedBy)}</p>}
+              <TaskTable
+                tasks={tasks}
+                selection={selection}
+                empty={
+                  cursor === null ? (
+                    <Empty title="No matching tasks">
+                      Finished tasks expire after keepMs, by default a day, or 14 days if failed.
+                    </Empty>
+                  ) : (
+                    <Empty title="No matches so far">
+                      {isSearch ? (
+                        <>
+                          Searching the tasks submitted <Time ms={reached} />. Select Clear to stop.
+                        </>
+                      ) : (
+                        "Select Next to continue the search."
+                      )}
+                    </Empty>
+                  )
+                }
+              />
+              <Pager pager={pager} next={cursor} />
+            </>
+          )}
+        </Loaded>
+      </Card>
+      <Activity type={type} />
+    </Page>
+  );
+}

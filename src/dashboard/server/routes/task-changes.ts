@@ -1,0 +1,137 @@
+/** Defines the routes that pause and resume task types, and submit or change tasks. */
+import { isDeepStrictEqual } from "node:util";
+import { parseInput } from "../../../client/kv/standard-schema.ts";
+import type { TaskReference } from "../../../index.ts";
+import { required, type Spec } from "../../../shared/arguments/check.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import { changeFailed, readVersion, revisionOfType } from "../../../work/operations.ts";
+import { AS_BUTTONS } from "../advice.ts";
+import { typeToWrite } from "../encryption.ts";
+import { HttpError } from "../http.ts";
+import { type Action, action, type Context, IN_THE_WRITE, type Query, query } from "../route.ts";
+import { AS_OF, type AsOf, requireDone, type ShownTask, taskHasNotRun, taskIsAsShown } from "./as-shown.ts";
+import { PAUSE_CHANGE, type PauseChange, pauseDifference } from "./pauses.ts";
+import { FILTER_FIELDS, type FilterFields, filterOf } from "./task-filter.ts";
+import { parseValue, SHOWN_TASK, TASK } from "./task-steps.ts";
+
+/**
+ * `input` is JSON text, because a browser would round large integers. `duplicate` means that the task exists with this
+ * input and key, as after a lost response.
+ */
+export const submitTask: Action<
+  TaskReference & { input: string; key?: string; delayMs?: number },
+  { duplicate: boolean; warning: string | null }
+> = action(
+  { ...TASK, input: required(is.text), key: is.text, delayMs: is.number(0) },
+  IN_THE_WRITE,
+  async ({ type, input: text, ...options }, context) => {
+    let warning: string | null = null;
+    const input = parseValue("the input", text, (message) => (warning = message));
+    const schema = context.q.tasks.inputSchemaOf(type);
+    // A schema may modify its argument.
+    if (schema !== undefined) await parseInput(schema, structuredClone(input), "the input");
+    const task = await (await typeToWrite(type, context)).submit(input, { ...options, ...context.call });
+    if (!task.duplicate) return { duplicate: false, warning };
+    const stored = await task.status({ ...context.call, details: true });
+    if (stored.key === options.key && isDeepStrictEqual(stored.input ?? null, input ?? null))
+      return { duplicate: true, warning };
+    const problem = `task "${task.id}" already exists with another input or key, and was not changed`;
+    throw new HttpError(409, "ALREADY_EXISTS", `${problem}: use another ID for a new task`);
+  },
+);
+
+/** Ends the delay or backoff that was shown, and with `steps` those of the task's steps. */
+export const runTaskNow: Action<ShownTask & { steps?: boolean }, null> = action(
+  { ...SHOWN_TASK, steps: is.exactBoolean },
+  taskHasNotRun,
+  async ({ steps = false, ...task }, { q, call }) => {
+    const isDone = await q.tasks
+      .type(task.type)
+      .handle(task.id)
+      .reschedule({ ...call, delayMs: 0, steps });
+    return requireDone(task, isDone, steps ? ", or none of its steps is backing off" : "");
+  },
+);
+
+export const setTaskTypePaused: Action<{ type: string } & PauseChange, null> = action(
+  { type: required(is.text), ...PAUSE_CHANGE },
+  ({ type, ...shown }, context) => pauseDifference("task", type, shown, context),
+  async ({ type, paused }, { q, call }) => {
+    await (paused ? q.tasks.type(type).pause(call) : q.tasks.type(type).resume(call));
+    return null;
+  },
+);
+
+interface TaskChange extends ShownTask {
+  readonly operation: "retry" | "remove" | "cancel";
+  readonly keepSteps?: boolean;
+  readonly keepCheckpoint?: boolean | undefined;
+  /** For the cancellation of several tasks, in which a parent cancels its children before their turn. */
+  readonly mayBeCancelled?: boolean;
+}
+
+async function isCancelledSince(change: TaskChange, context: Context): Promise<boolean> {
+  if (change.mayBeCancelled !== true) return false;
+  const { state, createdAt } = await readVersion(change, context);
+  return state === "cancelled" && createdAt <= change.asOf;
+}
+
+export const changeTask: Action<TaskChange, null> = action(
+  {
+    ...SHOWN_TASK,
+    operation: required(is.oneOf("retry", "remove", "cancel")),
+    keepSteps: is.exactBoolean,
+    keepCheckpoint: is.exactBoolean,
+    mayBeCancelled: is.exactBoolean,
+  },
+  async (change, context) => {
+    const difference = await taskIsAsShown(change, context);
+    return difference !== undefined && (await isCancelledSince(change, context)) ? undefined : difference;
+  },
+  async (change, context) => {
+    const [{ type, id, state, operation, keepSteps = false }, { q, call }] = [change, context];
+    const handle = q.tasks.type(type).handle(id);
+    if (operation !== "remove") {
+      const { keepCheckpoint } = change;
+      const choice = operation === "retry" && keepCheckpoint !== undefined && { keepCheckpoint };
+      const isDone = await handle[operation]({ ...call, keepSteps, ...choice });
+      return requireDone(change, isDone || (await isCancelledSince(change, context)));
+    }
+    const isFinished = state === "done" || state === "failed" || state === "cancelled";
+    return requireDone(change, isFinished && (await handle.remove({ ...call, state })));
+  },
+);
+
+/** The filter's `state` and `stage` can only be `failed`. */
+type FailedTasks = FilterFields & { readonly type: string };
+
+const FAILED_TASKS: Spec<FailedTasks> = { ...FILTER_FIELDS, type: required(is.text) };
+
+/** The revision is read first, so that every task that an action then changes was counted. */
+export const countFailedTasks: Query<FailedTasks, AsOf & { count: number }> = query(
+  FAILED_TASKS,
+  async ({ type, ...fields }, context) => ({
+    asOf: await revisionOfType(type, context),
+    count: await context.q.tasks.type(type).count({ ...filterOf(fields), ...context.call, state: "failed" }),
+  }),
+);
+
+export const retryFailedTasks: Action<
+  FailedTasks & AsOf & { keepSteps?: boolean; keepCheckpoint?: boolean | undefined },
+  number
+> = action(
+  { ...FAILED_TASKS, ...AS_OF, keepSteps: is.exactBoolean, keepCheckpoint: is.exactBoolean },
+  IN_THE_WRITE,
+  ({ type, asOf, keepSteps = false, keepCheckpoint, ...fields }, context) =>
+    changeFailed(
+      { type, operation: "retry", filter: filterOf(fields), asOf, keepSteps, keepCheckpoint, say: AS_BUTTONS },
+      context,
+    ),
+);
+
+export const removeFailedTasks: Action<FailedTasks & AsOf, number> = action(
+  { ...FAILED_TASKS, ...AS_OF },
+  IN_THE_WRITE,
+  ({ type, asOf, ...fields }, context) =>
+    changeFailed({ type, operation: "remove", filter: filterOf(fields), asOf, say: AS_BUTTONS }, context),
+);

@@ -1,0 +1,85 @@
+/**
+ * Counts and changes the tasks that match a filter. The browser collects their IDs a page at a time, asks for their
+ * batches, and sends those back. So it can show progress and stop, and an action reaches only tasks that are as they were counted.
+ */
+
+import type { TaskStage } from "../../../index.ts";
+import { nested, required, STRICT } from "../../../shared/arguments/check.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import {
+  type BulkOperation,
+  batchesFor,
+  changeShown,
+  revisionOfType,
+  type ShownStage,
+  type TaskBatch,
+} from "../../../work/operations.ts";
+import { AS_BUTTONS } from "../advice.ts";
+import { type Action, action, IN_THE_WRITE, type Query, query } from "../route.ts";
+import { SHOWN, type Shown } from "./as-shown.ts";
+import { FILTER_FIELDS, type FilterFields, filterOf } from "./task-filter.ts";
+
+export type { BulkOperation };
+
+interface Counted extends Shown {
+  readonly id: string;
+}
+
+export interface Matches {
+  readonly tasks: readonly (Counted & { readonly stage: TaskStage })[];
+  readonly examined: number;
+  readonly cursor: string | null;
+}
+
+const PAGE = 250;
+const OPERATION = required(is.oneOf("retry", "wake", "cancel", "remove"));
+
+export const findTasks: Query<FilterFields & { type: string; cursor?: string }, Matches> = query(
+  { ...FILTER_FIELDS, type: required(is.text), cursor: is.text },
+  async ({ type, cursor = null, ...fields }, context) => {
+    const page = await context.q.tasks.type(type).page({ ...filterOf(fields), ...context.call, cursor, limit: PAGE });
+    const asOf = await revisionOfType(type, context);
+    const tasks = page.tasks.map(({ id, state, stage }) => ({ id, state, stage, asOf }));
+    return { tasks, examined: page.examined, cursor: page.cursor };
+  },
+);
+
+const STAGE = nested<ShownStage>({
+  type: required(is.text),
+  stage: required(is.text),
+  ids: required(is.arrayOf(is.text)),
+  [STRICT]: true,
+});
+
+/** Returns the tasks in the order in which they must be changed. */
+export const orderTasks: Query<{ operation: BulkOperation; stages: readonly ShownStage[] }, TaskBatch[]> = query(
+  { operation: OPERATION, stages: required(is.arrayOf(STAGE)) },
+  ({ operation, stages }, context) => batchesFor(operation, stages, context),
+);
+
+/** Returns the number of changed tasks. It skips those that no longer match, or are not as they were counted. */
+export const changeMatchingTasks: Action<
+  FilterFields & {
+    type: string;
+    tasks: readonly Counted[];
+    operation: BulkOperation;
+    keepSteps?: boolean;
+    keepCheckpoint?: boolean | undefined;
+  },
+  number
+> = action(
+  {
+    ...FILTER_FIELDS,
+    type: required(is.text),
+    tasks: required(is.arrayOf(nested<Counted>({ ...SHOWN, id: required(is.text), [STRICT]: true }))),
+    operation: OPERATION,
+    keepSteps: is.exactBoolean,
+    keepCheckpoint: is.exactBoolean,
+  },
+  IN_THE_WRITE,
+  ({ type, tasks, operation, keepSteps = false, keepCheckpoint, ...fields }, context) =>
+    changeShown(
+      { type, operation, tasks, filter: filterOf(fields), keepSteps, keepCheckpoint, say: AS_BUTTONS },
+      context,
+    ),
+);

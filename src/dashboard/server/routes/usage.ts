@@ -1,0 +1,141 @@
+/** Finds what a store is used for, apart from tasks and queues, with the first few objects of each kind. */
+import { hasCode } from "../../../client/context/operation-context.ts";
+import { surveyOwnership } from "../../../client/coordination/partitions/ownership.ts";
+import { listNames } from "../../../client/kv/list-names.ts";
+import { getPrefixOp, readKeys, readNamed } from "../../../client/kv/multi-read.ts";
+import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
+import { REALM_KEY } from "../../../transactions/coordinator/records.ts";
+import type { Context } from "../route.ts";
+import { type HolderSummary, surveyLocks } from "./lock-survey.ts";
+import type { LockKind } from "./locks.ts";
+import { type Outcomes, readOutcomes } from "./outcomes.ts";
+import { type PartitionsView, summaryOf } from "./partitions.ts";
+import { surveyServices } from "./service-survey.ts";
+
+export interface Section<Row> {
+  readonly rows: readonly Row[];
+  readonly count: number;
+  /** Set if `count` and the totals cover only what was read. */
+  readonly isLowerBound: boolean;
+}
+
+export interface ServiceSummary {
+  readonly name: string;
+  readonly instances: number;
+  readonly up: number;
+  /** Set if it has no instance now. */
+  readonly lastSeenAt?: number;
+}
+
+export interface SagaSummary {
+  readonly kind: "saga" | "tcc";
+  readonly name: string;
+  readonly inProgress: number;
+  /** Leaves out those that only lack a matching definition. */
+  readonly stuck: number;
+  readonly isLowerBound: boolean;
+}
+
+/** A kind is null if it is unused, or if the user may not read it. */
+export interface Usage {
+  readonly services: (Section<ServiceSummary> & Readonly<Record<"instances" | "up" | "missing", number>>) | null;
+  readonly elections: Section<HolderSummary> | null;
+  readonly locks: Section<HolderSummary> | null;
+  readonly partitions: (Section<PartitionsView> & { readonly total: number; readonly unowned: number }) | null;
+  readonly transactions: Outcomes | null;
+  readonly sagas: Section<SagaSummary> | null;
+}
+
+const ROWS = 5;
+const MAX_SAGA_KEYS = 2_000;
+
+export async function readUsage(context: Context): Promise<Usage> {
+  const [services, elections, locks, partitions, transactions, sagas] = await Promise.all([
+    readServices(context).catch(nullIfDenied),
+    readHolders(["election"], context),
+    readHolders(["lock", "rw", "semaphore"], context),
+    readPartitions(context),
+    readTransactions(context).catch(nullIfDenied),
+    readSagas(context),
+  ]);
+  return { services, elections, locks, partitions, transactions, sagas };
+}
+
+export function nullIfDenied(error: unknown): null {
+  if (hasCode(error, "PERMISSION_DENIED")) return null;
+  throw error;
+}
+
+async function readServices(context: Context): Promise<Usage["services"]> {
+  const { services, missing, isTruncated } = await surveyServices(context);
+  const all: ServiceSummary[] = [
+    ...missing.map((service) => ({ ...service, instances: 0, up: 0 })),
+    ...Array.from(services, ([name, instances]) => ({
+      name,
+      instances: instances.length,
+      up: instances.filter(({ state }) => state === "up").length,
+    })),
+  ];
+  if (all.length === 0) return null;
+  const health = ({ up, instances }: ServiceSummary): number => up / Math.max(1, instances);
+  return {
+    rows: all.sort((a, b) => health(a) - health(b) || (a.name < b.name ? -1 : 1)).slice(0, ROWS),
+    count: all.length,
+    isLowerBound: isTruncated,
+    missing: missing.length,
+    instances: all.reduce((sum, { instances }) => sum + instances, 0),
+    up: all.reduce((sum, { up }) => sum + up, 0),
+  };
+}
+
+async function readHolders(kinds: readonly LockKind[], context: Context): Promise<Section<HolderSummary> | null> {
+  const all = await Promise.all(kinds.map((kind) => surveyLocks(kind, context).catch(nullIfDenied)));
+  const surveys = all.filter((survey) => survey !== null);
+  const count = surveys.reduce((sum, survey) => sum + survey.count, 0);
+  if (count === 0) return null;
+  const rows = surveys.flatMap((survey) => survey.rows).sort((a, b) => b.waiters - a.waiters);
+  return { rows: rows.slice(0, ROWS), count, isLowerBound: surveys.some(({ isLowerBound }) => isLowerBound) };
+}
+
+async function readPartitions({ q, call }: Context): Promise<Usage["partitions"]> {
+  const { sets, isTruncated } = await surveyOwnership(q.store, call);
+  if (sets.length === 0) return null;
+  return {
+    rows: sets
+      .toSorted((a, b) => b.unowned + b.failures.size - a.unowned - a.failures.size)
+      .slice(0, ROWS)
+      .map(summaryOf),
+    count: sets.length,
+    isLowerBound: isTruncated,
+    total: sets.reduce((sum, { count }) => sum + count, 0),
+    unowned: sets.reduce((sum, { unowned }) => sum + unowned, 0),
+  };
+}
+
+async function readSagas({ q: { store }, call }: Context): Promise<Usage["sagas"]> {
+  const summariesOf = async (kind: SagaSummary["kind"]): Promise<SagaSummary[]> => {
+    const rows: SagaSummary[] = [];
+    for await (const name of listNames(store, kind, call)) {
+      const root = `${kind}/${byteStringOfText(name)}//`;
+      const reads = {
+        live: getPrefixOp(`${root}l/`, { keysOnly: true, limit: MAX_SAGA_KEYS, maxCount: 0 }),
+        stuck: getPrefixOp(`${root}s/`, { countOnly: true, maxCount: MAX_SAGA_KEYS }),
+      };
+      const { live, stuck } = await readNamed(store, reads, call);
+      const inProgress = live.kvs.filter(({ key }) => /\/[af]$/.test(key)).length;
+      const isLowerBound = live.more || stuck.count >= MAX_SAGA_KEYS;
+      if (rows.push({ kind, name, inProgress, stuck: stuck.count, isLowerBound }) > ROWS) break;
+    }
+    return rows;
+  };
+  const kinds = await Promise.all((["saga", "tcc"] as const).map((kind) => summariesOf(kind).catch(nullIfDenied)));
+  const all = kinds.flatMap((rows) => rows ?? []);
+  const isLowerBound = kinds.some((rows) => rows !== null && rows.length > ROWS);
+  return all.length === 0 ? null : { rows: all.slice(0, ROWS), count: all.length, isLowerBound };
+}
+
+/** The first transaction creates the coordinator ID, also if the audit log is turned off. */
+async function readTransactions(context: Context): Promise<Outcomes | null> {
+  const found = await readKeys(context.q.store, [REALM_KEY], context.call);
+  return found.size === 0 ? null : await readOutcomes(context);
+}
