@@ -1,6 +1,6 @@
 /** Prints the bytes of quota that a task uses in each state, and that a saga uses. Run it with `node bench/task-bytes.ts`. */
 import { saga } from "../src/index.ts";
-import { type TestCluster, testCluster } from "../src/simulator/testkit/test-cluster.ts";
+import { type TestCluster, testCluster } from "../src/testkit/test-cluster.ts";
 
 const TASKS = 200;
 

@@ -8,7 +8,7 @@
  */
 export const MODULES = {
   cli: { layer: 10 },
-  "simulator/testkit": { layer: 10 },
+  testkit: { layer: 10 },
   "integrations/nestjs": { layer: 10, usesEntryPoints: true },
   "dashboard/server": { layer: 9, usesEntryPoints: true, sameLayer: ["integrations/encryption"] },
   "integrations/monitoring": { layer: 9 },

@@ -6,7 +6,7 @@ import { type TestContext, test } from "node:test";
 import type { QuotaStatus } from "../../src/client/connection/store.ts";
 import { start } from "../../src/index.ts";
 import { etcdErrors } from "../../src/shared/wire/etcd-errors.ts";
-import { testCluster } from "../../src/simulator/testkit/test-cluster.ts";
+import { testCluster } from "../../src/testkit/test-cluster.ts";
 
 const MIB = 1024 ** 2;
 const inputs = (count: number) => Array.from({ length: count }, () => ({ input: "x".repeat(2_000) }));

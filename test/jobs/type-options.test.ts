@@ -1,7 +1,7 @@
 /** `perType`, `keepMsByState` and `task.info()`, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { mockTask } from "../../src/simulator/testkit/mock-contexts.ts";
+import { mockTask } from "../../src/testkit/mock-contexts.ts";
 import { storedUnder } from "../workflows/store-faults.ts";
 import { ignore, limitedType } from "./limits/type-limits.ts";
 

@@ -4,7 +4,7 @@ import { setMaxListeners } from "node:events";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { Quorate } from "../../src/core.ts";
-import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../src/testkit/index.ts";
 import { dump, givesUp, openWrites, PATIENT } from "./unsent-writes.ts";
 
 test("only the writes whose callers still wait are sent after an outage", async () => {

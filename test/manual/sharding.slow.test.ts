@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { rendezvous } from "../../src/index.ts";
-import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../src/testkit/index.ts";
 import { root } from "./page.ts";
 import { createProject } from "./project.ts";
 

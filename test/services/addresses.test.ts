@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { serviceFetch } from "../../src/client/discovery/adapters/service-fetch.ts";
-import { testCluster } from "../../src/simulator/testkit/test-cluster.ts";
+import { testCluster } from "../../src/testkit/test-cluster.ts";
 
 test("an address with a port is refused, also in an update", async () => {
   await using cluster = await testCluster({ members: 1 });

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { testCluster } from "../../src/simulator/testkit/test-cluster.ts";
+import { testCluster } from "../../src/testkit/test-cluster.ts";
 
 test("only a wildcard address is refused, also in an update", async () => {
   await using cluster = await testCluster({ members: 1 });

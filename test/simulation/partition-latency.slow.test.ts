@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { engineNames } from "../../src/server/consensus/engine-names.ts";
-import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../src/testkit/index.ts";
 
 const HEARTBEAT_MS = 100;
 

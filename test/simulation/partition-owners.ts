@@ -8,7 +8,7 @@ import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts
 import { readOwnership } from "../../src/client/coordination/partitions/ownership.ts";
 import { prefixRange } from "../../src/client/kv/requests.ts";
 import { nullLogger } from "../../src/shared/node/logger.ts";
-import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../src/testkit/index.ts";
 import { seeded } from "../support/seeded.ts";
 
 const TTL_MS = 3_000;

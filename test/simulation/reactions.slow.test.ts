@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { outcomeUnknown } from "../../src/client/session/errors.ts";
 import { SeededRandom } from "../../src/server/consensus/random.ts";
 import { etcdErrors } from "../../src/shared/wire/etcd-errors.ts";
-import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../src/testkit/index.ts";
 
 const ROUNDS = 12;
 const hasPut = ({ success, failure }) =>

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus, isRequestError, QuorateError } from "../../src/core.ts";
-import { mockStep, mockTask, testCluster } from "../../src/simulator/testkit/index.ts";
+import { mockStep, mockTask, testCluster } from "../../src/testkit/index.ts";
 
 function membersOf(context) {
   const names = [context, Object.getPrototypeOf(context)].flatMap((object) => Object.getOwnPropertyNames(object));

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { runInNewContext } from "node:vm";
-import { exportHistory, replayWorkflow, testCluster } from "../../src/simulator/testkit/index.ts";
+import { exportHistory, replayWorkflow, testCluster } from "../../src/testkit/index.ts";
 
 const HOUR = 3_600_000;
 const START = Date.UTC(2031, 0, 1);

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { Quorate } from "../../src/client/api/quorate.ts";
 import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { PlainValues } from "../../src/integrations/encryption/plain-values.ts";
-import { checkWorkflow } from "../../src/simulator/testkit/index.ts";
+import { checkWorkflow } from "../../src/testkit/index.ts";
 import { addClient } from "../jobs/program.ts";
 import { checkOut, importEntryPoint, LATEST, missingHistory } from "../upgrades/releases.ts";
 import { setUpHandler } from "./handler-fixture.ts";

@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { z } from "zod";
 import { structured } from "../../src/client/codec/index.ts";
 import { encrypted } from "../../src/integrations/encryption/index.ts";
-import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../src/testkit/index.ts";
 
 const messages = { n: z.number() };
 const INVALID = { code: "INVALID_ARGUMENT", message: /"n" does not match the schema/ };

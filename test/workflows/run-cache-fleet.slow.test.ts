@@ -1,7 +1,7 @@
 /** The cache relies on keys that the latest release already writes, so its workers and clients invalidate cached runs too. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { testCluster } from "../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../src/testkit/index.ts";
 import { checkOut, importEntryPoint, LATEST, missingHistory } from "../upgrades/releases.ts";
 import { cachingFleet, collect } from "./run-cache-fixture.ts";
 

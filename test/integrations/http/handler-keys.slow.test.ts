@@ -4,8 +4,8 @@ import { AsyncResource } from "node:async_hooks";
 import { createHash, createHmac } from "node:crypto";
 import { test } from "node:test";
 import { httpHandler } from "../../../src/integrations/http/index.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
-import { mockTask } from "../../../src/simulator/testkit/mock-contexts.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
+import { mockTask } from "../../../src/testkit/mock-contexts.ts";
 import { endpoint, listen, newName, q, secrets, until } from "./handler-fixture.ts";
 
 async function service(t, respond = () => [204], options = {}) {

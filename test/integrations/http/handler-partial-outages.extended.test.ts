@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { httpHandler } from "../../../src/integrations/http/index.ts";
-import { mockTask } from "../../../src/simulator/testkit/mock-contexts.ts";
+import { mockTask } from "../../../src/testkit/mock-contexts.ts";
 import { endpoint, listen, newName, q, secrets, until } from "./handler-fixture.ts";
 
 const withKey = (key: string, id: string) => mockTask({ id, info: () => ({ ...mockTask().info(), key }) });

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { httpHandler } from "../../../src/integrations/http/index.ts";
-import { mockTask } from "../../../src/simulator/testkit/mock-contexts.ts";
+import { mockTask } from "../../../src/testkit/mock-contexts.ts";
 import { endpoint, secrets, serve, until } from "./handler-fixture.ts";
 
 const backlog = (length, input) => Array.from({ length }, () => ({ input }));

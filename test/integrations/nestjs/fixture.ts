@@ -2,7 +2,7 @@
 import type { TestContext } from "node:test";
 import { NestFactory } from "@nestjs/core";
 import { QuorateModule } from "../../../src/integrations/nestjs/index.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 
 /** Applies decorators to the methods of a class, and returns the class. */
 export function decorate(type, methods) {

@@ -9,7 +9,7 @@ import { start } from "../../../src/client/api/start.ts";
 import { loggerOf } from "../../../src/shared/arguments/log-entry.ts";
 import { logOf, warnOnce } from "../../../src/shared/arguments/warning.ts";
 import { clientClock } from "../../../src/shared/node/clock.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 
 function recorder() {
   const entries = [];

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { isolated } from "../../../src/integrations/isolated/index.ts";
-import { mockTask } from "../../../src/simulator/testkit/mock-contexts.ts";
+import { mockTask } from "../../../src/testkit/mock-contexts.ts";
 import { serve, writeModule } from "./fixture.ts";
 
 test("a child gets the info of its task, even if the application has its own member of that name", async (t) => {

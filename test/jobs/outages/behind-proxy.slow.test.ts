@@ -12,7 +12,7 @@ import { GrpcStatus } from "../../../src/errors.ts";
 import { etcdErrors } from "../../../src/shared/wire/etcd-errors.ts";
 import { livenessProbe, put } from "../../../src/shared/wire/methods.ts";
 import { WriteErrors } from "../../../src/simulator/cluster/client-processes/write-errors.ts";
-import { testCluster } from "../../../src/simulator/testkit/test-cluster.ts";
+import { testCluster } from "../../../src/testkit/test-cluster.ts";
 import { ALL_CALLS, WRITES } from "./first-calls.ts";
 
 /** `proxy.fault` returns a request's error, or its delay in ms. */

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { clusterContext } from "../../../src/client/session/cluster-context.ts";
 import { Quorate } from "../../../src/index.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 
 for (const members of [1, 2]) {
   test(`a call ends in a long outage of 1 of ${members} members, but not in a short one or for its length`, async (t) => {

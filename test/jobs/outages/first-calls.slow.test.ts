@@ -6,7 +6,7 @@ import { MAX_WRITES_PER_LEASE } from "../../../src/client/session/ttl-leases.ts"
 import { Quorate } from "../../../src/core.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
 import { encrypted } from "../../../src/integrations/encryption/index.ts";
-import { testCluster } from "../../../src/simulator/testkit/test-cluster.ts";
+import { testCluster } from "../../../src/testkit/test-cluster.ts";
 import { ACQUISITIONS, ALL_CALLS, type Calls, keys, WRITES } from "./first-calls.ts";
 
 const OUTAGE_MS = 22_000;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import type { Quorate, QuorateError } from "../../../src/index.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 
 /** An empty in-memory cluster on virtual time. */
 export interface World {

@@ -6,7 +6,7 @@ import { PrismaClientKnownRequestError, Decimal as PrismaDecimal } from "@prisma
 import { Decimal } from "decimal.js";
 import { DateTime } from "luxon";
 import { temporalClasses } from "../../../src/core.ts";
-import { checkWorkflow, exportHistory, replayWorkflow, testCluster } from "../../../src/simulator/testkit/index.ts";
+import { checkWorkflow, exportHistory, replayWorkflow, testCluster } from "../../../src/testkit/index.ts";
 
 const classes = {
   Decimal: { class: Decimal, fromJSON: (json) => new Decimal(json) },

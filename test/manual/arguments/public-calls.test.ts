@@ -12,7 +12,7 @@ import { connect as connectPostgres } from "../../../src/backends/postgres/index
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import * as api from "../../../src/index.ts";
 import { memberOptions } from "../../../src/server/member/thread/options.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 import { addClient } from "../../jobs/program.ts";
 import { freeUrl } from "../../support/ports.ts";
 import { assertInvalid, captureWarnings, untyped } from "./support.ts";

@@ -14,7 +14,7 @@ import type {
   TaskRequest,
   TaskType,
 } from "../../../src/index.ts";
-import { checkWorkflow, mockTask } from "../../../src/simulator/testkit/index.ts";
+import { checkWorkflow, mockTask } from "../../../src/testkit/index.ts";
 import { typeOf } from "./type-of.ts";
 
 declare const q: Quorate;

@@ -1,6 +1,6 @@
 /** Type tests of the workflow context and its checker. `npm run types` checks this file; it is never run. */
 import type { Quorate } from "../../../src/core.ts";
-import { checkWorkflow } from "../../../src/simulator/testkit/index.ts";
+import { checkWorkflow } from "../../../src/testkit/index.ts";
 import { typeOf } from "./type-of.ts";
 
 const define = (q: Quorate) =>

@@ -28,7 +28,7 @@ for (const moment of ["before the import", "after start()"]) {
       await q.lock("busy").acquire();
       console.log(await q.lock("busy").acquire({ timeoutMs: 50 }).catch(({ code }) => code));
       await q.close();
-      const cluster = await (await import(${source("simulator/testkit/index.ts")})).testCluster({ members: 1 });
+      const cluster = await (await import(${source("testkit/index.ts")})).testCluster({ members: 1 });
       await (await cluster.connect()).kv.put("a", "1");
       await cluster.advance(60_000);
       await cluster.close();

@@ -4,7 +4,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { start } from "../../../src/index.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 import { eventually } from "../../support/eventually.ts";
 
 test("by default, history lasts for ten minutes of 330 KB/s, and is compacted when it exceeds the budget", async () => {

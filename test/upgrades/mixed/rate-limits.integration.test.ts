@@ -1,7 +1,7 @@
 /** Rate limits on a real member, which grants no lease shorter than 2 s. Runs on the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 
 const RATE = { limit: 5, windowMs: 1_000 };

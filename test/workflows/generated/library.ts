@@ -5,7 +5,7 @@ import type { structured } from "../../../src/client/codec/index.ts";
 import type { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import type * as Core from "../../../src/core.ts";
 import type { NonRetryableError, Quorate, QuorateOptions } from "../../../src/index.ts";
-import type { TestCluster, TestClusterOptions } from "../../../src/simulator/testkit/index.ts";
+import type { TestCluster, TestClusterOptions } from "../../../src/testkit/index.ts";
 import { CURRENT, checkOut, importEntryPoint } from "../../upgrades/releases.ts";
 
 /** The part of a test cluster that programs use. */

@@ -2,8 +2,8 @@
 import assert from "node:assert/strict";
 import { after, test } from "node:test";
 import { NonRetryableError } from "../../../src/index.ts";
-import { exportHistory, replayWorkflow, testCluster } from "../../../src/simulator/testkit/index.ts";
 import { Timeline } from "../../../src/simulator/virtual/timeline.ts";
+import { exportHistory, replayWorkflow, testCluster } from "../../../src/testkit/index.ts";
 import { counts, itemsOf } from "./fixture.ts";
 
 const DAY = 86_400_000;

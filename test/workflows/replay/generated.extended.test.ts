@@ -5,7 +5,7 @@ import { runInThisContext } from "node:vm";
 import { hasCode, OperationContext } from "../../../src/client/context/operation-context.ts";
 import { prefixRange } from "../../../src/client/kv/requests.ts";
 import { NonRetryableError, type Quorate, type RunningTask } from "../../../src/index.ts";
-import { replayWorkflow, type TaskHistory, testCluster } from "../../../src/simulator/testkit/index.ts";
+import { replayWorkflow, type TaskHistory, testCluster } from "../../../src/testkit/index.ts";
 import { exportTaskAt } from "../../../src/work/tasks/worker/replay/export-history.ts";
 import { defineErrors, LOSSY_TESTS } from "../generated/errors.ts";
 import { History } from "../generated/history.ts";

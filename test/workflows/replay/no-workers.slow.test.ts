@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { relay, saga, start } from "../../../src/index.ts";
-import { testCluster } from "../../../src/simulator/testkit/index.ts";
+import { testCluster } from "../../../src/testkit/index.ts";
 import { quorate } from "../../cli/command.ts";
 
 test("workers, consumers, relays, leaders and schedulers throw, and take no work", async (t) => {

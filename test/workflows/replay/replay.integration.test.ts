@@ -4,7 +4,7 @@ import { after, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { snooze } from "../../../src/index.ts";
 import { encrypted } from "../../../src/integrations/encryption/index.ts";
-import { exportHistory, replayWorkflow, testCluster } from "../../../src/simulator/testkit/index.ts";
+import { exportHistory, replayWorkflow, testCluster } from "../../../src/testkit/index.ts";
 
 const cluster = await testCluster({ members: 1, clock: "manual" });
 const q = await cluster.connect();

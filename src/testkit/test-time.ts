@@ -7,9 +7,9 @@
  *
  * A test's fake timers do not affect it, because it takes real time from `nodeClock`.
  */
-import type { Scheduled } from "../../environment.ts";
-import { nextIteration, nodeClock } from "../../shared/node/clock.ts";
-import { Timeline } from "../virtual/timeline.ts";
+import type { Scheduled } from "../environment.ts";
+import { nextIteration, nodeClock } from "../shared/node/clock.ts";
+import { Timeline } from "../simulator/virtual/timeline.ts";
 
 /** How virtual time advances: `free` follows real time, and `manual` advances only when the test requests it. */
 export type ClockMode = "free" | "manual";

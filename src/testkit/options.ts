@@ -1,10 +1,10 @@
-import { date } from "../../client/context/dates.ts";
-import type { Logger } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { engines } from "../../server/consensus/engines.ts";
-import { checkOptions, type Rule, type Spec } from "../../shared/arguments/check.ts";
-import * as is from "../../shared/arguments/rules.ts";
-import { nullLogger } from "../../shared/node/logger.ts";
+import { date } from "../client/context/dates.ts";
+import type { Logger } from "../environment.ts";
+import { GrpcStatus, QuorateError } from "../errors.ts";
+import { engines } from "../server/consensus/engines.ts";
+import { checkOptions, type Rule, type Spec } from "../shared/arguments/check.ts";
+import * as is from "../shared/arguments/rules.ts";
+import { nullLogger } from "../shared/node/logger.ts";
 import type { ClockMode } from "./test-time.ts";
 
 /** Options for `testCluster`. */

@@ -1,11 +1,11 @@
 /** Prevents or forces the replays of handlers within one process, and notices a replay that skips a finished step. */
 
-import { NEVER } from "../../../work/tasks/format/task/record.ts";
-import type { StepPromise } from "../../../work/tasks/run/guesses/step-promise.ts";
-import type { RunningStep } from "../../../work/tasks/run/workflow-context.ts";
-import type { TaskContext } from "../../../work/tasks/store/task-context.ts";
-import type { Attempt } from "../../../work/tasks/worker/attempt/attempt.ts";
-import { attemptOf } from "../../../work/tasks/worker/attempt/handler-context.ts";
+import { NEVER } from "../../work/tasks/format/task/record.ts";
+import type { StepPromise } from "../../work/tasks/run/guesses/step-promise.ts";
+import type { RunningStep } from "../../work/tasks/run/workflow-context.ts";
+import type { TaskContext } from "../../work/tasks/store/task-context.ts";
+import type { Attempt } from "../../work/tasks/worker/attempt/attempt.ts";
+import { attemptOf } from "../../work/tasks/worker/attempt/handler-context.ts";
 
 /** With `never`, a handler waits in its worker and keeps its variables. With `always`, it restarts after each step. */
 export type ReplayMode = "never" | "always";

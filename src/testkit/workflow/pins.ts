@@ -1,5 +1,5 @@
 /** Decides whether a handler gets what a step's function has just given, or what it gave in the first run. */
-import { reasonOf } from "../../../client/context/error-message.ts";
+import { reasonOf } from "../../client/context/error-message.ts";
 
 /** `at` is the run's `elapsedMs` when the function ended. */
 export type Execution = ({ readonly value: unknown } | { readonly thrown: unknown }) & { readonly at: number };

@@ -1,8 +1,8 @@
-import type { Quorate } from "../../../client/api/quorate.ts";
-import type { Stored } from "../../../client/codec/stored.ts";
-import type { Classes } from "../../../shared/arguments/classes.ts";
-import type { TaskMessages } from "../../../work/tasks/format/task/message-types.ts";
-import type { TaskHandle } from "../../../work/tasks/handle.ts";
+import type { Quorate } from "../../client/api/quorate.ts";
+import type { Stored } from "../../client/codec/stored.ts";
+import type { Classes } from "../../shared/arguments/classes.ts";
+import type { TaskMessages } from "../../work/tasks/format/task/message-types.ts";
+import type { TaskHandle } from "../../work/tasks/handle.ts";
 
 /**
  * Defines the workflow and its children with `q.tasks.define()`, without starting them, and returns the workflow. It is

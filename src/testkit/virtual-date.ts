@@ -1,6 +1,6 @@
 /** The option `virtualDate`, which is the only part of `quorate/testing` that replaces a global. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import { OUTER_DATE } from "../../shared/arguments/outer-date.ts";
+import { OUTER_DATE } from "../shared/arguments/outer-date.ts";
 
 const scopes = new AsyncLocalStorage<VirtualDate>();
 /** Those that have run code and are not closed. They share one replacement, because they can close in any order. */

@@ -1,10 +1,10 @@
 /** Finds the submissions that a handler makes outside its steps, and that nothing deduplicates. Every replay repeats them. */
 import { AsyncLocalStorage } from "node:async_hooks";
-import type { RunningTaskHandler } from "../../../work/tasks/run/workflow-context.ts";
-import type { SubmitOptions } from "../../../work/tasks/store/options/options.ts";
-import type { TaskType } from "../../../work/tasks/task-type.ts";
-import type { Attempt } from "../../../work/tasks/worker/attempt/attempt.ts";
-import { attemptOf } from "../../../work/tasks/worker/attempt/handler-context.ts";
+import type { RunningTaskHandler } from "../../work/tasks/run/workflow-context.ts";
+import type { SubmitOptions } from "../../work/tasks/store/options/options.ts";
+import type { TaskType } from "../../work/tasks/task-type.ts";
+import type { Attempt } from "../../work/tasks/worker/attempt/attempt.ts";
+import { attemptOf } from "../../work/tasks/worker/attempt/handler-context.ts";
 import { differs } from "./verdicts.ts";
 
 const REMEDY =

@@ -14,8 +14,8 @@
  *
  * @packageDocumentation
  */
-export type { TaskHistory } from "../../work/tasks/worker/replay/history-format.ts";
-export type { ReplayedStep, ReplayReport } from "../../work/tasks/worker/replay/report.ts";
+export type { TaskHistory } from "../work/tasks/worker/replay/history-format.ts";
+export type { ReplayedStep, ReplayReport } from "../work/tasks/worker/replay/report.ts";
 export { type MockTaskOptions, mockStep, mockTask } from "./mock-contexts.ts";
 export { type TestClusterOptions } from "./options.ts";
 export { type Party, type TestCluster, type TestConnectOptions, testCluster } from "./test-cluster.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Timeline } from "../virtual/timeline.ts";
+import { Timeline } from "../simulator/virtual/timeline.ts";
 import { testCluster } from "./index.ts";
 
 const HOUR = 3_600_000;

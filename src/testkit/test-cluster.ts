@@ -8,27 +8,27 @@
  * `Date` (`virtual-date.ts`), and the test runner keeps its time.
  */
 
-import { QUORATE, Quorate } from "../../client/api/quorate.ts";
-import { LIMITS, type RemoteLimits } from "../../client/connection/remote/options.ts";
-import type { Hold } from "../../client/coordination/hold.ts";
-import type { MultiHold } from "../../client/coordination/multi-lock.ts";
-import { DEFAULT_OUTAGE_TIMEOUT_MS } from "../../client/session/cluster-context.ts";
-import type { Session } from "../../client/session/session.ts";
-import type { Logger } from "../../environment.ts";
-import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { type EngineKind, engines } from "../../server/consensus/engines.ts";
-import { SeededRandom } from "../../server/consensus/random.ts";
-import { checkOptions, rule, type Spec } from "../../shared/arguments/check.ts";
-import { type Classes, registryOf } from "../../shared/arguments/classes.ts";
-import * as is from "../../shared/arguments/rules.ts";
-import { logOf } from "../../shared/arguments/warning.ts";
-import { limitRunCache, NO_CACHE } from "../../work/tasks/worker/shared/run-cache.ts";
-import { ClientProcess } from "../cluster/client-processes/client-process.ts";
-import { WorldMember } from "../cluster/world/member.ts";
-import { EPOCH_MS } from "../virtual/clock.ts";
-import { VirtualMachine } from "../virtual/machine.ts";
-import { VirtualNetwork } from "../virtual/network.ts";
-import { streamFrom } from "../virtual/random.ts";
+import { QUORATE, Quorate } from "../client/api/quorate.ts";
+import { LIMITS, type RemoteLimits } from "../client/connection/remote/options.ts";
+import type { Hold } from "../client/coordination/hold.ts";
+import type { MultiHold } from "../client/coordination/multi-lock.ts";
+import { DEFAULT_OUTAGE_TIMEOUT_MS } from "../client/session/cluster-context.ts";
+import type { Session } from "../client/session/session.ts";
+import type { Logger } from "../environment.ts";
+import { GrpcStatus, QuorateError } from "../errors.ts";
+import { type EngineKind, engines } from "../server/consensus/engines.ts";
+import { SeededRandom } from "../server/consensus/random.ts";
+import { checkOptions, rule, type Spec } from "../shared/arguments/check.ts";
+import { type Classes, registryOf } from "../shared/arguments/classes.ts";
+import * as is from "../shared/arguments/rules.ts";
+import { logOf } from "../shared/arguments/warning.ts";
+import { ClientProcess } from "../simulator/cluster/client-processes/client-process.ts";
+import { WorldMember } from "../simulator/cluster/world/member.ts";
+import { EPOCH_MS } from "../simulator/virtual/clock.ts";
+import { VirtualMachine } from "../simulator/virtual/machine.ts";
+import { VirtualNetwork } from "../simulator/virtual/network.ts";
+import { streamFrom } from "../simulator/virtual/random.ts";
+import { limitRunCache, NO_CACHE } from "../work/tasks/worker/shared/run-cache.ts";
 import { IdleTime } from "./idle-time.ts";
 import { type ClusterSettings, invalid, resolveOptions, type TestClusterOptions } from "./options.ts";
 import { TestMember } from "./test-member.ts";

@@ -1,5 +1,5 @@
-import * as is from "../../shared/arguments/rules.ts";
-import type { ClientProcess } from "../cluster/client-processes/client-process.ts";
+import * as is from "../shared/arguments/rules.ts";
+import type { ClientProcess } from "../simulator/cluster/client-processes/client-process.ts";
 
 /**
  * The simulated process of a test cluster's client, on its own machine. Pausing or killing it affects the library's

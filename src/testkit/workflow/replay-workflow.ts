@@ -1,20 +1,20 @@
 /** Exports the history of a real task, and replays it against new code. */
 
-import { Quorate } from "../../../client/api/quorate.ts";
-import type { CallOptions } from "../../../client/connection/store.ts";
-import { clusterContext } from "../../../client/session/cluster-context.ts";
-import { checkOptions, invalidArgument, type Spec, STRICT } from "../../../shared/arguments/check.ts";
-import { type Classes, classesOption } from "../../../shared/arguments/classes.ts";
-import * as is from "../../../shared/arguments/rules.ts";
-import { clientClock } from "../../../shared/node/clock.ts";
-import { nodeRandom } from "../../../shared/node/random.ts";
-import type { TaskHandle } from "../../../work/tasks/handle.ts";
-import { TaskDefinition } from "../../../work/tasks/tasks.ts";
-import { exportTask } from "../../../work/tasks/worker/replay/export-history.ts";
-import { checkHistory, type TaskHistory } from "../../../work/tasks/worker/replay/history-format.ts";
-import { ReadOnlyStore } from "../../../work/tasks/worker/replay/read-only-store.ts";
-import { DEFAULT_REPLAY_TIMEOUT_MS, replayHistory } from "../../../work/tasks/worker/replay/replay-history.ts";
-import type { ReplayReport } from "../../../work/tasks/worker/replay/report.ts";
+import { Quorate } from "../../client/api/quorate.ts";
+import type { CallOptions } from "../../client/connection/store.ts";
+import { clusterContext } from "../../client/session/cluster-context.ts";
+import { checkOptions, invalidArgument, type Spec, STRICT } from "../../shared/arguments/check.ts";
+import { type Classes, classesOption } from "../../shared/arguments/classes.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { clientClock } from "../../shared/node/clock.ts";
+import { nodeRandom } from "../../shared/node/random.ts";
+import type { TaskHandle } from "../../work/tasks/handle.ts";
+import { TaskDefinition } from "../../work/tasks/tasks.ts";
+import { exportTask } from "../../work/tasks/worker/replay/export-history.ts";
+import { checkHistory, type TaskHistory } from "../../work/tasks/worker/replay/history-format.ts";
+import { ReadOnlyStore } from "../../work/tasks/worker/replay/read-only-store.ts";
+import { DEFAULT_REPLAY_TIMEOUT_MS, replayHistory } from "../../work/tasks/worker/replay/replay-history.ts";
+import type { ReplayReport } from "../../work/tasks/worker/replay/report.ts";
 
 /** Options of `replayWorkflow`. */
 export interface WorkflowReplayOptions {

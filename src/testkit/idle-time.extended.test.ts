@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
 import { setImmediate as nextIteration } from "node:timers/promises";
-import { Timeline } from "../virtual/timeline.ts";
+import { Timeline } from "../simulator/virtual/timeline.ts";
 import { testCluster } from "./index.ts";
 
 const MINUTE = 60_000;

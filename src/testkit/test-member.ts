@@ -1,4 +1,4 @@
-import type { WorldMember } from "../cluster/world/member.ts";
+import type { WorldMember } from "../simulator/cluster/world/member.ts";
 
 /** The part of the cluster that a `TestMember` needs. */
 export interface ClusterWaiter {

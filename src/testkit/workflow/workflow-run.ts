@@ -2,15 +2,15 @@
  * Runs a workflow once on a cluster of its own, and replaces its worker if that is killed. While every task waits, the
  * clients' wall clocks jump to the next due time, so a month costs no more than a second.
  */
-import type { Quorate } from "../../../client/api/quorate.ts";
-import * as is from "../../../shared/arguments/rules.ts";
-import { nodeClock } from "../../../shared/node/clock.ts";
-import type { TaskDetails } from "../../../work/tasks/admin/listing/status.ts";
-import { isAmbiguity } from "../../../work/tasks/format/ambiguity.ts";
-import { childTypeOf } from "../../../work/tasks/run/steps/children.ts";
-import type { RunningTaskHandler } from "../../../work/tasks/run/workflow-context.ts";
-import type { TaskType } from "../../../work/tasks/task-type.ts";
-import type { TaskDefinition, TaskOptions } from "../../../work/tasks/tasks.ts";
+import type { Quorate } from "../../client/api/quorate.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import { nodeClock } from "../../shared/node/clock.ts";
+import type { TaskDetails } from "../../work/tasks/admin/listing/status.ts";
+import { isAmbiguity } from "../../work/tasks/format/ambiguity.ts";
+import { childTypeOf } from "../../work/tasks/run/steps/children.ts";
+import type { RunningTaskHandler } from "../../work/tasks/run/workflow-context.ts";
+import type { TaskType } from "../../work/tasks/task-type.ts";
+import type { TaskDefinition, TaskOptions } from "../../work/tasks/tasks.ts";
 import { invalid } from "../options.ts";
 import type { TestCluster } from "../test-cluster.ts";
 import { retryRefusalOf, watchOwners } from "./ambiguities.ts";

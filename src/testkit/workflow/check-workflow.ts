@@ -1,10 +1,10 @@
 /** Compares a workflow's run without a crash with one run for each point at which its worker can crash. */
 
 import { isDeepStrictEqual } from "node:util";
-import { checkOptions, type Spec, STRICT } from "../../../shared/arguments/check.ts";
-import { classesOption } from "../../../shared/arguments/classes.ts";
-import * as is from "../../../shared/arguments/rules.ts";
-import type { TaskMessages } from "../../../work/tasks/format/task/message-types.ts";
+import { checkOptions, type Spec, STRICT } from "../../shared/arguments/check.ts";
+import { classesOption } from "../../shared/arguments/classes.ts";
+import * as is from "../../shared/arguments/rules.ts";
+import type { TaskMessages } from "../../work/tasks/format/task/message-types.ts";
 import { testCluster } from "../test-cluster.ts";
 import { VirtualDate } from "../virtual-date.ts";
 import { checkDeploys } from "./deploys.ts";

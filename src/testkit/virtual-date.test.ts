@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { clientClock } from "../../shared/node/clock.ts";
-import { saga } from "../../transactions/saga/plan.ts";
+import { clientClock } from "../shared/node/clock.ts";
+import { saga } from "../transactions/saga/plan.ts";
 import { checkWorkflow, testCluster } from "./index.ts";
 import { VirtualDate } from "./virtual-date.ts";
 

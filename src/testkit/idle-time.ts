@@ -12,13 +12,13 @@
  * An unmarked timer makes skips shorter, but never wrong. Decisions depend only on the simulation's state, so runs stay
  * deterministic.
  */
-import type { Engine } from "../../server/consensus/engine.ts";
-import type { EngineKind } from "../../server/consensus/engines.ts";
-import type { GroupReplica } from "../../server/replica/replica.ts";
-import type { LeaseId } from "../../shared/wire/kv.ts";
-import type { WorldMember } from "../cluster/world/member.ts";
-import { Timer } from "../virtual/clock.ts";
-import type { Action, Timeline } from "../virtual/timeline.ts";
+import type { Engine } from "../server/consensus/engine.ts";
+import type { EngineKind } from "../server/consensus/engines.ts";
+import type { GroupReplica } from "../server/replica/replica.ts";
+import type { LeaseId } from "../shared/wire/kv.ts";
+import type { WorldMember } from "../simulator/cluster/world/member.ts";
+import { Timer } from "../simulator/virtual/clock.ts";
+import type { Action, Timeline } from "../simulator/virtual/timeline.ts";
 
 /** Two ticks of a member. If they started nothing, no request is waiting for a tick. */
 const QUIET_MS = 20;

@@ -1,11 +1,11 @@
 /** Finds the ambiguous calls and retries that a worker would refuse. */
 
-import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
-import { checkRetry } from "../../../work/tasks/admin/repair/retry.ts";
-import { uncertainOwner } from "../../../work/tasks/format/ambiguity.ts";
-import { StepPromise } from "../../../work/tasks/run/guesses/step-promise.ts";
-import type { TaskGroup } from "../../../work/tasks/run/workflow-context.ts";
-import type { TaskTypeContext } from "../../../work/tasks/store/type-context.ts";
+import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
+import { checkRetry } from "../../work/tasks/admin/repair/retry.ts";
+import { uncertainOwner } from "../../work/tasks/format/ambiguity.ts";
+import { StepPromise } from "../../work/tasks/run/guesses/step-promise.ts";
+import type { TaskGroup } from "../../work/tasks/run/workflow-context.ts";
+import type { TaskTypeContext } from "../../work/tasks/store/type-context.ts";
 
 /**
  * Reports the writes on a task's context while a step has no result. A worker refuses them only while the step's function

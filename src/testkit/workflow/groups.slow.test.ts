@@ -1,7 +1,7 @@
 /** `checkWorkflow` with handlers that have groups. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { NonRetryableError } from "../../../work/handlers/non-retryable.ts";
+import { NonRetryableError } from "../../work/handlers/non-retryable.ts";
 import { checkWorkflow } from "../index.ts";
 
 const items = (...inputs) => inputs.map((input) => ({ input }));

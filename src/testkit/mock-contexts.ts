@@ -1,11 +1,11 @@
 /** Contexts for unit tests that call a handler or a step's function directly. Nothing is stored, replayed or retried. */
 
-import { checkOptions, invalidArgument, type Spec, STRICT } from "../../shared/arguments/check.ts";
-import { asContext } from "../../shared/arguments/context.ts";
-import * as is from "../../shared/arguments/rules.ts";
-import type { TaskMessages } from "../../work/tasks/format/task/message-types.ts";
-import { TASK_INFO } from "../../work/tasks/format/task/task-info.ts";
-import type { TaskReceiveOptions } from "../../work/tasks/run/context.ts";
+import { checkOptions, invalidArgument, type Spec, STRICT } from "../shared/arguments/check.ts";
+import { asContext } from "../shared/arguments/context.ts";
+import * as is from "../shared/arguments/rules.ts";
+import type { TaskMessages } from "../work/tasks/format/task/message-types.ts";
+import { TASK_INFO } from "../work/tasks/format/task/task-info.ts";
+import type { TaskReceiveOptions } from "../work/tasks/run/context.ts";
 import type {
   ChildHandle,
   RunningStep,
@@ -13,7 +13,7 @@ import type {
   TaskGroup,
   TaskRequest,
   TaskStepOptions,
-} from "../../work/tasks/run/workflow-context.ts";
+} from "../work/tasks/run/workflow-context.ts";
 
 /** The members to replace in `mockTask`. A method whose result type the handler chooses may resolve to any value. */
 export interface MockTaskOptions<State = unknown>

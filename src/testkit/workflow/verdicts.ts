@@ -1,5 +1,5 @@
 /** The errors with which a check ends. */
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { WorkflowOutcome } from "./types.ts";
 
 export interface Unfinished {

@@ -4,10 +4,10 @@
  */
 
 import { AsyncLocalStorage } from "node:async_hooks";
-import { StepPromise } from "../../../work/tasks/run/guesses/step-promise.ts";
-import { WRAPPED } from "../../../work/tasks/run/steps/cleanup-pairs.ts";
-import type { RunningStep, TaskGroup, TaskRequest } from "../../../work/tasks/run/workflow-context.ts";
-import type { TaskContext } from "../../../work/tasks/store/task-context.ts";
+import { StepPromise } from "../../work/tasks/run/guesses/step-promise.ts";
+import { WRAPPED } from "../../work/tasks/run/steps/cleanup-pairs.ts";
+import type { RunningStep, TaskGroup, TaskRequest } from "../../work/tasks/run/workflow-context.ts";
+import type { TaskContext } from "../../work/tasks/store/task-context.ts";
 import { Observations } from "./observations.ts";
 import { type Execution, type Pins, pinnedOutcome, type Unreliability } from "./pins.ts";
 import { type HandlerRun, type ReplayMode, Replays } from "./replays.ts";
