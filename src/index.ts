@@ -70,8 +70,8 @@ export { type GrpcCheckOptions, grpcCheck } from "./client/discovery/checks/grpc
 export { type HttpCheckOptions, httpCheck } from "./client/discovery/checks/http-check.ts";
 export { tcpCheck } from "./client/discovery/checks/tcp-check.ts";
 export { type DnsOptions, type DnsServer, serveDns } from "./client/discovery/dns/serve-dns.ts";
-export * from "./core.ts";
 export type { Address, Logger, MemberId } from "./environment.ts";
+export * from "./library.ts";
 export type { RunningMember, StopOptions } from "./server/member/assemble.ts";
 export type { InitialMember } from "./server/member/bootstrap.ts";
 export type { MemberOptions } from "./server/member/member-options.ts";

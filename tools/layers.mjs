@@ -79,8 +79,8 @@ export const FRONT_ENDS = ["cli", "dashboard/server", "integrations/http"];
 /** The entry files of `work`, at most five. */
 export const WORK_ENTRIES = ["operations.ts", "inputs.ts", "display.ts", "hosting.ts", "backup.ts"];
 
-/** The package's entry points, which are above all layers. The other files directly in src/ are layer 0 and pure. */
-export const ENTRY_POINTS = ["index.ts", "core.ts"];
+/** The main entry points and the exports that they share, which are above all layers. The other files directly in src/ are layer 0 and pure. */
+export const ENTRY_POINTS = ["index.ts", "core.ts", "library.ts"];
 
 /**
  * Modules that do I/O only through the interfaces (ports) of environment.ts, so that the simulator can run them. They

@@ -1,7 +1,7 @@
 /** Describes and reads the contents of a fixture. The release that wrote the fixture records them in contents.json. */
 
 import { createHash } from "node:crypto";
-import type { KeyValue, Quorate } from "../../src/index.ts";
+import type { KeyValue, Quorate } from "../../src/core.ts";
 import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
 import { copiedErrors } from "./scenarios/copied-errors.ts";
