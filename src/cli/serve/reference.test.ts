@@ -15,23 +15,20 @@ function table(head: readonly string[], rows: readonly (readonly string[])[]): s
   return [head, head.map(() => "---"), ...rows].map((cells) => `| ${cells.join(" | ")} |\n`).join("");
 }
 
-function values(kind: FlagKind): string {
-  if (kind.type === "choice") return kind.values.map(code).join(", ");
+function range(kind: FlagKind): string | undefined {
   if (kind.type === "integer") return `${kind.min} to ${kind.max}`;
   if (kind.type === "duration") return `${formatDuration(kind.minMs)} to ${formatDuration(kind.maxMs)}`;
-  return kind.type === "listen" || kind.type === "advertise" ? "URLs" : kind.type;
+  return undefined;
 }
 
 test("the configuration reference matches the code", (t) => {
   const page = [
     readFileSync(PAGE, "utf8").replace(/(<!-- Generated[^\n]*\n).*/s, "$1"),
     table(
-      ["Flag", "Values", "Default", "Description"],
-      flags.map(({ name, kind, fallback, help }) => {
-        const [, description = help, derived = ""] = /^(.*) \(default: (.*)\)$/.exec(help) ?? [];
-        const standard = fallback === undefined ? prose(derived) : code(fallback);
-        return [code(`--${name}`), values(kind), standard, prose(description)];
-      }),
+      ["Flags", "Range"],
+      [...Map.groupBy(flags, ({ kind }) => range(kind))]
+        .filter(([limits]) => limits !== undefined)
+        .map(([limits, group]) => [group.map(({ name }) => code(`--${name}`)).join(", "), limits]),
     ),
     "## Ignored and refused settings\n",
     "These are ignored with a warning, whatever their value. A few are refused if enabled, because ignoring them would weaken security or split the cluster.\n",

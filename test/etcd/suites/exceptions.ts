@@ -1,4 +1,4 @@
-/** The tests of etcd that do not pass on Quorate, and why. All others must pass. docs/cluster/etcd.md has the counts. */
+/** The tests of etcd that do not pass on Quorate, and why. All others must pass. README.md has the counts. */
 
 /** Has one of `failsWith`, `without` and `omitted`. */
 export interface Exception {

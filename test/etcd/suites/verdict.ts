@@ -26,7 +26,7 @@ export function problemOf({ code, stdout }: Omit<Outcome, "stderr">, failsWith?:
     const hasRun = /^--- PASS/m.test(stdout) && (subtests?.includes("PASS") ?? true);
     if (hasRun && failsWith === undefined) return undefined;
     const message = hasRun ? "passed unexpectedly: remove it from" : "skipped itself: list it in";
-    return { message: `${message} exceptions.ts, and update docs/cluster/etcd.md`, inconclusive: false };
+    return { message: `${message} exceptions.ts, and update its README.md`, inconclusive: false };
   }
   if (failsWith?.test(stdout)) return undefined;
   const messages = stdout.match(MESSAGE) ?? [];
