@@ -23,9 +23,9 @@ test("the gate includes every file of npm test", () => {
   assert.deepEqual(new Set(quick).difference(new Set(idsOf(gate))), new Set());
 });
 
-/** Part of the ID of a job that tests each backend in the README's table on its real server. */
+/** Part of the ID of a job that tests each backend in the README on its real server. */
 const BACKENDS = {
-  Embedded: "behaviour-embedded:",
+  "an embedded member": "behaviour-embedded:",
   "a Quorate cluster": "behaviour (package):",
   etcd: "test/etcd/smoke.",
   PostgreSQL: "behaviour-postgres (package):",
@@ -35,7 +35,7 @@ const BACKENDS = {
   Kubernetes: "test/backends/kubernetes/smoke.",
   RabbitMQ: "test/backends/rabbitmq/smoke.",
   Kafka: "test/backends/kafka/smoke.",
-  "A directory": "test/backends/files/directory.",
+  "a directory": "test/backends/files/directory.",
   GlusterFS: "test/backends/files/gluster.",
   HDFS: "test/backends/hdfs/smoke.",
   S3: "test/backends/s3/s3.",
@@ -63,10 +63,9 @@ test("every test file runs at least once as its suffix says", () => {
   assert.deepEqual(new Set(asNamed.map(({ path }) => path)), new Set(jobs.map(({ path }) => path)));
 });
 
-test("the gate tests every backend in the README's table", () => {
-  const [table] = /^\| Backend \| Features \|\s+(\|.*\s+)+/m.exec(readFileSync(join(root, "README.md"), "utf8"));
-  const cells = Array.from(table.matchAll(/^\| (.*?) \|/gm), ([, cell]) => cell).slice(2);
-  const names = cells.flatMap((cell) => cell.replace(/\[|\]\(.*?\)/g, "").split(", "));
+test("the gate tests every backend that the README names", () => {
+  const [paragraph] = /^Every feature runs on (.+\n)+/m.exec(readFileSync(join(root, "README.md"), "utf8"));
+  const names = [...paragraph.matchAll(/\[(.*?)\]/g)].flatMap(([, label]) => label.split(", "));
   assert.deepEqual(Object.keys(BACKENDS), names);
   for (const name of names)
     assert.ok(

@@ -57,31 +57,22 @@ test("the index links to every page, and every primitive appears in the manual",
   assert.deepEqual(missing, [], "these recipes do not appear in the manual");
 });
 
-test("the README's throughput ratios are those of the performance page", () => {
-  const rows = rowsOf(read("docs/reference/performance.md"));
-  const figure = (label: string, column: number): number => {
-    const row = rows.find(([first]) => first.startsWith(label));
-    assert.ok(row, `the performance page has no row "${label}"`);
-    return Number(row[column].replaceAll(",", ""));
-  };
-  const backlog = (peer: number) =>
-    Number((figure("Empty handlers", 1) / figure("Empty handlers", peer)).toPrecision(2));
-  const counter = Number(rows.find(([, peer]) => peer?.startsWith("Redis's `INCR`"))?.at(-1));
+test("each ratio in the README is the quotient of its row, whose figures are on the performance page", () => {
+  const measured = rowsOf(read("docs/reference/performance.md")).map((row) => row.flatMap((cell) => cell.split(", ")));
   const [, speed] = /^## Speed$(.*?)^## /ms.exec(read("README.md"));
-  assert.deepEqual(
-    rowsOf(speed)
-      .slice(2)
-      .map(([, store, peer, ratio]) => [store, peer, Number(ratio)]),
-    [
-      ["PostgreSQL", "DBOS", figure("Five-step workflows", 1)],
-      ["PostgreSQL", "DBOS", figure("Five-step workflows", 2)],
-      ["PostgreSQL", "DBOS", figure("Rate of five-step workflows, 64 callers", 2)],
-      ["Three members", "etcd", figure("Puts of 256 B", 3)],
-      ["One member", "Redis", counter],
-      ["PostgreSQL", "graphile-worker", backlog(3)],
-      ["PostgreSQL", "graphile-worker with batching", backlog(4)],
-    ],
-  );
+  const rows = rowsOf(speed).slice(2);
+  assert.ok(rows.some((row) => row.at(-1) === "slower") && rows.some((row) => row.at(-1) === "faster"));
+  for (const [workload, , peer, ours, theirs, ratio] of rows) {
+    const quotient = Number(ours.replaceAll(",", "")) / Number(theirs.replaceAll(",", ""));
+    assert.equal(Number(ratio), Number(quotient.toPrecision(2)), workload);
+    // A table with a row for each library has the peer's figure in the peer's own row.
+    const hasOurs = measured.filter((row) => row.includes(ours));
+    const ofPeer = hasOurs.length === 0 ? [] : measured.filter(([library]) => library === peer);
+    assert.ok(
+      [...hasOurs, ...ofPeer].some((row) => row.includes(theirs)),
+      `the performance page lacks ${ours} and ${theirs}`,
+    );
+  }
 });
 
 /** Returns the cells of every table row. */

@@ -1,4 +1,4 @@
-/** Interrupts the README's program, and runs it again: embedded, and on PostgreSQL as the README advises. */
+/** Interrupts the README's workflow, and runs it again: embedded, and on PostgreSQL as the README advises. */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
 import { once } from "node:events";
@@ -11,7 +11,7 @@ import { missing } from "../support/programs.ts";
 import { blocksIn, codeOn, read } from "./page.ts";
 import { createProject } from "./project.ts";
 
-const [{ source, output }] = codeOn("README.md");
+const [, { source, output }] = codeOn("README.md");
 const [charged, packed, shipped] = output.text.split(/(?<=\n)/);
 
 /** Sends SIGINT at a fixed point on any machine: when the second step has printed, before its result is stored. */
@@ -39,7 +39,7 @@ async function interruptAndResume(t: TestContext, program: string, env: object =
   assert.deepEqual(await run(), [packed + shipped, "", [0, null]]);
 }
 
-describe("the README's program continues after Ctrl-C", { concurrency: true }, () => {
+describe("the README's workflow continues after Ctrl-C", { concurrency: true }, () => {
   test("embedded", (t) => interruptAndResume(t, source.text));
 
   test("on PostgreSQL", { skip: missing(POSTGRES) }, async (t) => {
