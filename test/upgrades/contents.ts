@@ -21,6 +21,7 @@ import { limitedRetries } from "./scenarios/limited-retries.ts";
 import { marked } from "./scenarios/marked.ts";
 import { partitions } from "./scenarios/partitions.ts";
 import { pausedSchedule } from "./scenarios/paused-schedule.ts";
+import { reactions } from "./scenarios/reactions.ts";
 import { registeredClasses } from "./scenarios/registered-classes.ts";
 import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
@@ -59,6 +60,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "failing-steps": failingSteps,
   "kept-steps": keptSteps,
   "kept-checkpoints": keptCheckpoints,
+  ...reactions,
   ...kvParticipants,
   "late-outcome": lateOutcome,
   partitions,

@@ -21,6 +21,7 @@ export const CONTENTS = [
       "examples/methods/README.md",
       "examples/bank/README.md",
       "examples/billing/README.md",
+      "examples/saas/README.md",
       "deploy/README.md",
       "deploy/systemd/README.md",
     ],

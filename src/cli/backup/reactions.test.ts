@@ -41,7 +41,7 @@ test("a restore neither repeats nor loses a follower, and a pending task keeps c
 
   const inputOf = async (type: string, id: string) =>
     (await target.runUntil(restored.tasks.type(type).handle(id).status({ details: true }))).input;
-  const followed = [];
+  const followed: string[] = [];
   for (const { id } of await target.runUntil(Array.fromAsync(restored.tasks.type("alert").list())))
     followed.push((await inputOf("alert", id)).id);
   assert.deepEqual(followed.sort(), ["followed", "missed", "noticed"]);

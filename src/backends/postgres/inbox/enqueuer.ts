@@ -123,7 +123,7 @@ export class Enqueuer {
     using relays = this.#beginRelays("tx.submit", client, type.childType.typeContext);
     const staging = {
       ...own,
-      relay: relays.relayWith(relays.staging.add),
+      relay: relays.relayWith((...submission) => relays.staging.add(...submission)),
     };
     return await type.joinTransaction(() => staging).submit(input, options);
   }

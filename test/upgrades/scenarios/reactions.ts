@@ -1,0 +1,32 @@
+/** State that only 0.13 and later write: a notice of `whenEnded`, a task that is collecting items, and a replaced task. */
+import assert from "node:assert/strict";
+import { DECADES_MS, type Scenario, WAIT } from "./scenario.ts";
+
+const later = { delayMs: DECADES_MS };
+const unique = { key: "booking", until: "finished", onConflict: "replace" } as const;
+const debounce = { key: "user", windowMs: 60_000, collect: { maxItems: 10 } };
+const followed = (name) => ({ whenEnded: { cancelled: `${name}-follower` } });
+
+export const reactions: Readonly<Record<string, Scenario>> = {
+  reactions: {
+    async write({ q, name }) {
+      const type = q.tasks.type(name, followed(name));
+      for (const id of ["replaced", "holder"]) await type.submit(id, { id, unique, ...later });
+      for (const item of [1n, 2n]) await q.tasks.type(`${name}-digest`).submit([item], { debounce });
+    },
+    async resume({ q, name }) {
+      const type = q.tasks.type(name, followed(name));
+      assert.equal((await type.handle("holder").status({ details: true })).replaces.id, "replaced");
+      const [first, second] = [Promise.withResolvers(), Promise.withResolvers()];
+      await using _follower = q.tasks
+        .type(`${name}-follower`)
+        .work(({ id }) => (id === "replaced" ? first : second).resolve(id));
+      await using _worker = type.work((input) => input);
+      assert.equal(await type.run("last", { unique, ...WAIT }), "last");
+      assert.deepEqual(await Promise.all([first.promise, second.promise]), ["replaced", "holder"]);
+      const digest = q.tasks.type(`${name}-digest`);
+      const [{ id }] = await Array.fromAsync(digest.list());
+      assert.deepEqual((await digest.handle(id).status({ details: true })).input, [1n, 2n]);
+    },
+  },
+};
