@@ -35,7 +35,7 @@ async function setUp({ perKey = {}, isPaused = true, pauseMs = DAY, ...options }
   await world.advance(4_000);
   const revision = async () => (await run(q.kv.put("probe", ""))).revision;
   const resume = () => run(type.setLimits("k", { pausedUntil: null, rate: { limit: 9, windowMs: 1_000 } }));
-  return { ...client, first, task, seen, revision, resume, deploy };
+  return { ...client, type, first, task, seen, revision, resume, deploy };
 }
 
 for (const options of [
@@ -74,7 +74,7 @@ for (const perKey of [{}, { holdWhileWaiting: true }]) {
 }
 
 for (const [pauseMs, withinMs] of [
-  [DAY, 30_000],
+  [DAY, 6_000],
   [8_000, 6_000],
 ]) {
   test(`after its worker has crashed, a retry that was paused for ${pauseMs} ms starts within ${withinMs} ms`, async () => {
@@ -86,6 +86,46 @@ for (const [pauseMs, withinMs] of [
     assert.equal(seen.calls, "aab");
   });
 }
+
+test("a paused key writes nothing for minutes, and its task then returns once", async () => {
+  const { world, revision } = await setUp({ perKey: { holdWhileWaiting: true } });
+  // The worker writes its activity after a minute.
+  await world.advance(70_000);
+  const before = await revision();
+  await world.advance(320_000);
+  assert.equal(await revision(), before + 1);
+  await world.advance(300_000);
+  const commits = (await revision()) - before - 2;
+  assert.ok(commits > 0 && commits <= 4, `${commits} commits`);
+});
+
+test("after its worker has crashed, a task with a new priority starts at the end of a shortened pause", async () => {
+  const { world, run, store, type, seen, task, first, deploy } = await setUp();
+  first.process.kill();
+  deploy();
+  await run(task.reschedule({ priority: 1 }));
+  await run(type.setLimits("k", { pausedUntil: store.clock.wallClock() + 20_000 }));
+  await world.advance(19_000);
+  assert.equal(seen.calls, "a");
+  await world.advance(3_000);
+  assert.equal(seen.calls, "aab");
+});
+
+test("the end of a pause leaves a backoff alone, also that of a task that has waited for its key", async () => {
+  const { world, run, q } = setUpHandler();
+  let attempts = 0;
+  const type = q.tasks.type("hook", { retry: () => 20_000, perKey: { concurrency: 1, holdWhileWaiting: true } });
+  type.work(() => assert.fail(`attempt ${++attempts}`)).on("failed", () => {});
+  await run(type.submit(null, { key: "k" }));
+  await world.advance(1_000);
+  await run(type.setLimits("k", { pausedUntil: q.store.clock.wallClock() + DAY }));
+  await world.advance(25_000);
+  for (const _ of [1, 2]) {
+    await run(type.setLimits("k", { pausedUntil: null }));
+    await world.advance(2_000);
+    assert.equal(attempts, 2);
+  }
+});
 
 test("the end of a pause leaves an operator's delay alone", async () => {
   const { world, run, seen, task, resume } = await setUp();

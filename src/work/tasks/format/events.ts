@@ -132,7 +132,8 @@ export type TaskEvent =
   | { readonly type: "release"; readonly isCounted: boolean; readonly hasRun?: boolean; readonly savesRecord?: boolean }
   /** With `needsAdmission`, it gives up its slot and returns through its key's backlog. */
   | { readonly type: "retry"; readonly delayMs: number; readonly needsAdmission?: boolean }
-  | ({ readonly type: "snooze"; readonly delayMs: number } & Yielding)
+  /** With `waitsForKey`, a change of its key's limits may end the delay. */
+  | ({ readonly type: "snooze"; readonly delayMs: number; readonly waitsForKey?: true } & Yielding)
   | Continuing
   | Suspending
   /** Something has arrived that it waits for. */

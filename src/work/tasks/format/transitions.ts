@@ -288,8 +288,8 @@ class OpenTask {
       case "snooze": {
         // Even a delay of 0 leaves the queue, so that the task lines up behind those that are waiting.
         const dueMs = now + event.delayMs;
-        const move = this.#move(this.#yieldTarget(event, dueMs), this.#yielded, this.#put({ ...record, dueMs }));
-        return this.#release(move, "uncounted", event);
+        const putRecord = this.#put({ ...record, dueMs, waitsForKey: event.waitsForKey });
+        return this.#release(this.#move(this.#yieldTarget(event, dueMs), this.#yielded, putRecord), "uncounted", event);
       }
       case "continue": {
         const message = { key: this.#message.key, value: this.#value("", this.#yielded) };
@@ -303,7 +303,7 @@ class OpenTask {
         return this.#suspend(event);
       case "resume":
       case "wakeForCleanup": {
-        const { waits: _, dueMs: __, ...next } = record;
+        const { waits: _, dueMs: __, waitsForKey: ___, ...next } = record;
         if (record.waits === undefined && event.type === "resume") return null;
         // The cleanup would be postponed and woken again without a pause.
         if (record.postponed?.isCleanup === true) return null;
@@ -428,7 +428,8 @@ class OpenTask {
     // The waits of a suspended task decide when it resumes.
     if (this.#task.cancellation !== undefined || (others.waits !== undefined && delayMs !== undefined)) return null;
     const dueMs = delayMs === undefined ? oldDueMs : delayMs > 0 ? this.#now + delayMs : undefined;
-    const writes = this.#moveTo({ ...others, priority, ...(dueMs !== undefined && { dueMs }) });
+    const waitsForKey = delayMs === undefined ? others.waitsForKey : undefined;
+    const writes = this.#moveTo({ ...others, priority, waitsForKey, ...(dueMs !== undefined && { dueMs }) });
     return { ...writes, success: [...writes.success, ...deadlineOps(this.#space, this.#task.id, deadline)] };
   }
 

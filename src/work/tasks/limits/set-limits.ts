@@ -24,6 +24,7 @@ import { encodeLimitKey, type TaskKeys } from "../format/task/keys.ts";
 import { decodeOverride, type KeyOverride, type OverrideField, overrideAt } from "../store/options/override-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import type { Rate } from "./rate-window.ts";
+import { wakeHoldersOf } from "./waiting-holders.ts";
 
 /** A change to one key's limits. An omitted field stays as it is, and null removes its override. */
 export interface KeyLimitChanges {
@@ -79,13 +80,21 @@ export async function setLimits(
   if (atLeast !== undefined && changes.pausedUntil !== undefined)
     throw badValue(changes.pausedUntil, CALL, "pausedUntil", "remove either it or pausedAtLeastUntil");
   await checkKeyLengths(store, layout.prefix, [{ key }], options);
-  const reads = { override: getPrefixOp(keys.override(limitKey)) };
+  const reads = {
+    override: getPrefixOp(keys.override(limitKey)),
+    slots: getPrefixOp(keys.slots(limitKey), { countOnly: true, maxCount: 1 }),
+  };
   const readOps = opsOf(reads);
   const { responses } =
     atLeast === undefined
       ? await store.txn(requestFor(keys, limitKey, changes, readOps), options)
       : await extendPause(typeContext, limitKey, changes, readOps, options);
-  const { override } = resultsOf(reads, responses.slice(-readOps.length));
+  const { override, slots } = resultsOf(reads, responses.slice(-readOps.length));
+  if (changes.pausedUntil !== undefined && slots.count > 0) {
+    using ctx = clusterContext(store, options);
+    // The limits are stored, so the call has succeeded. The workers also wake these tasks, or they return when they are due.
+    await wakeHoldersOf(typeContext, limitKey, Number(changes.pausedUntil), ctx).catch(() => undefined);
+  }
   return overrideAt(override.kvs, store.clock.wallClock());
 }
 

@@ -3,40 +3,36 @@
  * key's backlog, where another task could overtake them.
  *
  * Each return to a worker costs several commits, so the delay is long, and this worker ends it as soon as its copy of the
- * limits allows a start, or the worker stops. After a crash, the task returns when it is due, like any delayed task.
+ * limits allows a start, or the worker stops. In case the worker has crashed, `setLimits` also ends it when it ends a pause.
+ * An earlier release does not, so the task still returns every few minutes.
  */
 
 import { OperationContext } from "../../../client/context/operation-context.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { batchesOf } from "../../storage/bulk.ts";
-import type { Change } from "../format/events.ts";
-import type { StoredTask } from "../format/stage.ts";
+import { isPermanentError } from "../format/errors.ts";
 import { encodeLimitKey } from "../format/task/keys.ts";
 import { countOf } from "../limits/rate-window.ts";
+import { WAKE_BATCH_SIZE, wakeHolders } from "../limits/waiting-holders.ts";
 import { CheckLoop } from "../store/check-loop.ts";
-import { changeOf, changeTasks } from "../store/stored-task.ts";
 import type { ClaimedTask } from "./attempt/claimed-task.ts";
 import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 
 const MIN_DELAY_MS = 1_000;
 const MAX_DELAY_MS = 30_000;
-/** Keeps the tasks of keys that were paused together from returning together. */
-const JITTER_MS = 10_000;
+const MAX_PAUSED_DELAY_MS = 600_000;
+/** A random part of the longest delay is left out, so that keys that were paused together do not return together. */
+const JITTER = 1 / 3;
 /** How often the worker looks at its copy of the limits, which takes no request. */
 const CHECK_INTERVAL_MS = 500;
-/** Further tasks return only when they are due. */
+/** Further tasks return only when they are due, after a short delay. */
 const MAX_WAITS = 20_000;
-/** Waking reads the tasks' messages, which can be large. */
-const WAKE_BATCH_SIZE = 16;
 /** How long waking may delay a closing client. */
 const CLOSE_TIMEOUT_MS = 2_000;
 
 interface Wait {
   readonly limitKey: ByteString;
-  readonly messageId: string;
-  /** Bounds of the stored due time. Any other delay, such as an operator's, is left alone. */
-  readonly minDueMs: number;
-  readonly maxDueMs: number;
+  readonly dueMs: number;
 }
 
 export class KeyWaits {
@@ -53,7 +49,7 @@ export class KeyWaits {
   /** Ends the claim of a task whose start was denied, and leaves it its slot. */
   async delay(task: ClaimedTask, overdueMs = 0): Promise<void> {
     const { clock, random } = this.#parts.typeContext.store;
-    const { messageId, value } = task.delivery;
+    const { value } = task.delivery;
     const limitKey = encodeLimitKey(value.key ?? "");
     const blockedMs = this.#blockedMs(limitKey);
     if (blockedMs === null) {
@@ -61,13 +57,13 @@ export class KeyWaits {
       const recheckMs = Math.min(MAX_DELAY_MS, Math.max(MIN_DELAY_MS, Math.round(overdueMs / 10)));
       return await task.release({ type: "snooze", delayMs: recheckMs, keepsSlot: true });
     }
-    const startedAt = clock.wallClock();
-    const longestMs = MAX_DELAY_MS - (random.uint32() % JITTER_MS);
+    const isPaused = this.#parts.overrides.limitsAt(limitKey).pausedUntil !== undefined;
+    const maxMs = isPaused && this.#waits.size < MAX_WAITS ? MAX_PAUSED_DELAY_MS : MAX_DELAY_MS;
+    const longestMs = maxMs - (random.uint32() % (JITTER * maxMs));
     const delayMs = Math.min(Math.ceil(blockedMs) + MIN_DELAY_MS, longestMs, task.remainingMs);
-    await task.release({ type: "snooze", delayMs, keepsSlot: true });
+    await task.release({ type: "snooze", delayMs, keepsSlot: true, waitsForKey: true });
     if (this.#waits.size >= MAX_WAITS) return;
-    const [minDueMs, maxDueMs] = [startedAt + delayMs, clock.wallClock() + delayMs];
-    this.#waits.set(value.id, { limitKey, messageId, minDueMs, maxDueMs });
+    this.#waits.set(value.id, { limitKey, dueMs: clock.wallClock() + delayMs });
     this.#loop.notify("");
   }
 
@@ -81,7 +77,7 @@ export class KeyWaits {
     if (this.#waits.size === 0 || state.is !== "connected") return;
     using ctx = new OperationContext(clock, { timeoutMs: CLOSE_TIMEOUT_MS });
     try {
-      await ctx.raceKeepingAlive(this.#end(new Map(this.#waits), ctx));
+      await ctx.raceKeepingAlive(this.#end([...this.#waits], ctx));
     } catch {
       // The remaining tasks return when they are due.
     }
@@ -99,26 +95,26 @@ export class KeyWaits {
     const { typeContext } = this.#parts;
     await ctx.sleep(CHECK_INTERVAL_MS, { background: true });
     const now = typeContext.store.clock.wallClock();
-    for (const [id, { maxDueMs }] of this.#waits) if (maxDueMs <= now) this.#waits.delete(id);
-    const ended = new Map([...this.#waits].filter(([, { limitKey }]) => this.#blockedMs(limitKey) === null));
+    for (const [id, { dueMs }] of this.#waits) if (dueMs <= now) this.#waits.delete(id);
+    const ended = [...this.#waits].filter(([, { limitKey }]) => this.#blockedMs(limitKey) === null);
     await this.#end(ended, ctx);
     return this.#waits.size > 0;
   }
 
-  async #end(ended: ReadonlyMap<string, Wait>, ctx: OperationContext): Promise<void> {
-    const { typeContext } = this.#parts;
-    for (const ids of batchesOf([...ended.keys()], WAKE_BATCH_SIZE)) {
-      for (const id of ids) if (this.#waits.get(id) === ended.get(id)) this.#waits.delete(id);
-      await changeTasks(typeContext, ids, (task) => this.#wake(task, ended.get(task.id)), ctx, { withValues: true });
+  /** Keeps the waits that a passing error has not ended, because they may be due only in minutes. */
+  async #end(ended: readonly (readonly [id: string, Wait])[], ctx: OperationContext): Promise<void> {
+    for (const batch of batchesOf(ended, WAKE_BATCH_SIZE)) {
+      for (const [id, wait] of batch) if (this.#waits.get(id) === wait) this.#waits.delete(id);
+      try {
+        await wakeHolders(
+          this.#parts.typeContext,
+          batch.map(([id]) => id),
+          ctx,
+        );
+      } catch (error) {
+        if (!isPermanentError(error)) for (const [id, wait] of batch) this.#waits.set(id, this.#waits.get(id) ?? wait);
+        throw error;
+      }
     }
-  }
-
-  #wake(task: StoredTask, wait: Wait | undefined): Change | null {
-    const { record, position } = task;
-    if (wait === undefined || position !== "delay" || record?.state !== "open") return null;
-    const { messageId, dueMs = 0 } = record;
-    if (messageId !== wait.messageId || dueMs < wait.minDueMs || dueMs > wait.maxDueMs) return null;
-    if (task.cancellation !== undefined) return changeOf(this.#parts.typeContext, task, { type: "wakeForCleanup" });
-    return changeOf(this.#parts.typeContext, task, { type: "reschedule", delayMs: 0, priority: undefined });
   }
 }

@@ -89,7 +89,7 @@ function decodeReasons({ reason = libraryText(""), postponed }: StoredReasons): 
 
 /** `state` comes first; see `isOpenAt`. */
 export function encodeOpen(record: Omit<OpenRecord, "state">): ByteString {
-  const { priority, messageId: token, dueMs, waits, errors, parent, key, unique, labels } = record;
+  const { priority, messageId: token, dueMs, waits, waitsForKey, errors, parent, key, unique, labels } = record;
   const { reason, postponed } = encodeReasons(record);
   const lane = storedPartition(record);
   return encodeJson({
@@ -99,6 +99,7 @@ export function encodeOpen(record: Omit<OpenRecord, "state">): ByteString {
     token,
     dueMs,
     waits,
+    waitsForKey,
     reason,
     postponed,
     errors,

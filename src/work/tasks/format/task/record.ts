@@ -185,6 +185,8 @@ export interface OpenRecord extends TaskLocation {
   readonly labels?: TaskLabels | undefined;
   /** Set when the task is suspended. It remains if the task is resumed by its due time. */
   readonly waits?: readonly TaskWait[];
+  /** Set if only its key's pause or rate delays the task. It remains if the task is resumed by its due time. */
+  readonly waitsForKey?: true | undefined;
 }
 
 /**
