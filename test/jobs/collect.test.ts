@@ -110,7 +110,7 @@ scenario("items start another task beyond 32 KiB, or with another key or other l
   for (const labels of [{ a: "1", b: "2" }, { b: "2", a: "1" }, { a: "1" }])
     await type.submit(["xx"], { ...collecting(), labels });
   await type.submit(["xxx"], { ...collecting(), labels: { a: "1" }, key: "k" });
-  const sizes = (await inputsOf(client)).map((items) => items.map(({ length }) => length).join());
+  const sizes: string[] = (await inputsOf(client)).map((items) => items.map(({ length }) => length).join());
   assert.deepEqual(sizes.sort(), ["1", "15000,15001", "15002", "2", "2,2", "3", "300000"]);
 });
 

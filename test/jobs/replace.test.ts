@@ -73,7 +73,7 @@ scenario(
     const { q, sleep } = client;
     const events = [];
     const child = q.tasks.type("child");
-    const type = q.tasks.define("t", async (name, task) => {
+    const type = q.tasks.define("t", async (name: string, task) => {
       events.push(`${name} starts`);
       if (name !== "a") return;
       task.onCancel("release", async () => (await sleep(8_000), void events.push("a has cleaned up")));
@@ -99,7 +99,7 @@ scenario(
 scenario("a batch handler gets only the last task of each key", async ({ q, sleep }) => {
   const type = q.tasks.type("t");
   await type.submitAll(["a1", "b1", "a2", "b2"].map((input) => ({ input, unique: { ...unique, key: input[0] } })));
-  const inputs = [];
+  const inputs: string[] = [];
   await using _worker = type.workBatch((tasks) => void inputs.push(...tasks.map(({ input }) => input)));
   await sleep(5_000);
   assert.deepEqual(inputs.sort(), ["a2", "b2"]);

@@ -39,7 +39,11 @@ async function alerts({ q }: TestClient) {
   return await Promise.all(tasks.map(async ({ id }) => (await type.handle(id).status({ details: true })).input));
 }
 
-const endings = async (client: TestClient) => (await alerts(client)).map(({ id, state }) => `${id} ${state}`).sort();
+async function endings(client: TestClient) {
+  const texts: string[] = (await alerts(client)).map(({ id, state }) => `${id} ${state}`);
+  return texts.sort();
+}
+
 const countKeys = ({ q }: TestClient, path: string) => q.kv.count({ prefix: `task/job//${path}` });
 
 const warnings: string[] = [];

@@ -46,7 +46,8 @@ async function run(seed: number): Promise<void> {
   ];
   await cluster.advance(1_000);
 
-  const [outcomes, calls] = [new Map<string, string>(), []];
+  const outcomes = new Map<string, string>();
+  const calls: Promise<unknown>[] = [];
   const debounce = { key: "user", windowMs: 700, maxWaitMs: 1_500, collect: { maxItems: 7 } };
   for (let round = 0; round < ROUNDS; round++) {
     Object.assign(faults, { lostShare: 0.1 });
