@@ -8,7 +8,6 @@ export const UNIX_ONLY = {
   "src/cli/backup/staging-lock.test.ts": "deleting a lock that is in use",
   "src/cli/dev/layout.test.ts": "the error ENOTDIR",
   "src/cli/run-under-lock/process-group.test.ts": "sh and process groups",
-  "src/client/connection/errors-page.test.ts": "paths with forward slashes",
   "src/client/files/node/directory.test.ts": "symbolic links",
   "src/server/member/access/audit.test.ts": "file modes",
   "src/shared/node/directory-lock.test.ts": "signals and socket files",

@@ -10,7 +10,7 @@ const timings = new Metrics();
 const families = new Map<string, (labels: Labels) => Histogram>();
 
 export const timingSink: TimingSink = ({ name, description, buckets }, attributes) => {
-  const family = families.get(name) ?? timings.histograms(`${underscored(name)}_seconds`, description, buckets);
+  const family = families.get(name) ?? timings.histograms(prometheusName(name, "histogram", "s"), description, buckets);
   families.set(name, family);
   const histogram = family(labelsOf(attributes));
   return (seconds) => histogram.observe(seconds);
@@ -22,12 +22,15 @@ export async function exposition(store: Store): Promise<string> {
   );
   const page = new Metrics();
   for (const [name, { type, unit, description }] of Object.entries(OBSERVED)) {
-    const suffix = `${unit === "s" ? "_seconds" : ""}${type === "counter" ? "_total" : ""}`;
-    page.collected(type, underscored(name) + suffix, description, () =>
+    page.collected(type, prometheusName(name, type, unit), description, () =>
       samples.filter(([each]) => each === name).map(([, attributes, value]) => [labelsOf(attributes), value]),
     );
   }
   return page.text() + timings.text();
+}
+
+export function prometheusName(name: string, type: "counter" | "gauge" | "histogram", unit: string): string {
+  return `${underscored(name)}${unit === "s" ? "_seconds" : ""}${type === "counter" ? "_total" : ""}`;
 }
 
 function underscored(name: string): string {

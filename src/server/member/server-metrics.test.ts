@@ -1,5 +1,4 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { ClusterView } from "./cluster-view.ts";
 import type { Call } from "./grpc-listener.ts";
@@ -12,21 +11,6 @@ function metricsOf({ replica, clock }: Harness, level?: "extensive"): ServerMetr
 }
 
 const callFrom = (version: string): Call => ({ metadata: () => version }) as unknown as Call;
-
-test("docs/reference/metrics.md lists exactly the exported families", () =>
-  withServer(async (harness) => {
-    const page = readFileSync(new URL("../../../docs/reference/metrics.md", import.meta.url), "utf8");
-    const documented = [...page.matchAll(/^\| `(\w+_)` \| (.*) \|$/gm)].flatMap(([, prefix, names = ""]) =>
-      names.split(", ").map((name) => `${prefix}${name.slice(1, -1)}`),
-    );
-    assert.deepEqual(
-      documented.sort(),
-      metricsOf(harness, "extensive")
-        .text()
-        .match(/(?<=^# TYPE )\w+/gm)
-        ?.sort(),
-    );
-  }));
 
 test("call latency is reported in seconds, and per-method histograms exist only with extensive metrics", () =>
   withServer(async (harness) => {

@@ -1,8 +1,6 @@
 import assert from "node:assert/strict";
-import { readFileSync } from "node:fs";
 import { test } from "node:test";
 import { logOf, warnOnce } from "../../../src/shared/arguments/warning.ts";
-import { WARNING_CODES } from "../../../src/shared/arguments/warning-codes.ts";
 
 /** `take` returns the number of new warnings by code, which must be the same for the process and the logger. */
 function setUp(t) {
@@ -44,10 +42,4 @@ test("generated option names hide no other warning", (t) => {
     QUORATE_WARNINGS_SUPPRESSED: 1,
     QUORATE_INEXACT_NUMBER: 1,
   });
-});
-
-test("the reference explains exactly the declared warnings", () => {
-  const page = readFileSync(new URL("../../../docs/reference/warnings.md", import.meta.url), "utf8");
-  const listed = page.match(/^\| `[^|]*/gm).flatMap((cell) => cell.match(/QUORATE_\w+/g));
-  assert.deepEqual(new Set(listed), new Set(WARNING_CODES));
 });

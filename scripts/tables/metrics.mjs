@@ -1,0 +1,46 @@
+// The tables of metrics, from the client's instruments and from what a member exports.
+import { LOCK_WAIT, OBSERVED, QUEUE_TIME, RUN_TIME } from "../../src/client/telemetry/instruments.ts";
+import { prometheusName } from "../../src/integrations/monitoring/exposition.ts";
+import { ClusterView } from "../../src/server/member/cluster-view.ts";
+import { createServerMetrics } from "../../src/server/member/server-metrics.ts";
+import { withServer } from "../../src/server/member/testing/harness.ts";
+import { code, table } from "./markdown.mjs";
+
+/** The prefixes by which a member's metrics are grouped. Any other metric is grouped by its first word. */
+const PREFIX = /^(etcd_(network_snapshot|debugging_mvcc|[a-z]+)|grpc_server|[a-z]+)_/;
+
+const byText = (a, b) => a.localeCompare(b, "en");
+
+function clientTable() {
+  const histograms = [LOCK_WAIT, QUEUE_TIME, RUN_TIME].map((each) => [
+    each.name,
+    { ...each, type: "histogram", unit: "s" },
+  ]);
+  const rows = [...Object.entries(OBSERVED), ...histograms]
+    .sort(([a], [b]) => byText(a, b))
+    .map(([name, { type, unit, description }]) => [
+      code(prometheusName(name, type, unit)),
+      code(name),
+      type,
+      description,
+    ]);
+  return table(["Prometheus name", "OpenTelemetry name", "Type", "Meaning"], rows);
+}
+
+async function memberTable() {
+  let names;
+  await withServer(async ({ replica, clock }) => {
+    const metrics = createServerMetrics({ replica, clock, view: new ClusterView(replica) }, () => 0, "extensive");
+    names = metrics.text().match(/(?<=^# TYPE )\w+/gm);
+  });
+  const groups = Map.groupBy(names.sort(byText), (name) => PREFIX.exec(name)[0]);
+  const rowOf = ([prefix, group]) => [code(prefix), group.map((name) => code(name.slice(prefix.length))).join(", ")];
+  return table(["Prefix", "Names"], [...groups].map(rowOf));
+}
+
+export async function metricTables() {
+  return new Map([
+    ["Available metrics", clientTable()],
+    ["Metrics of members", await memberTable()],
+  ]);
+}
