@@ -147,7 +147,7 @@ test("the caller cancels what the members of a settled group have left, and writ
   const worker = startSpawning();
   const task = await submit();
   await run(worker.drain());
-  await run(task.cancel());
+  await run(task.cancel({ allDescendants: true }));
   assert.equal(await run(mail.count({ state: "cancelled" })), 40);
   assert.ok(!groupKeys().some((key) => key.includes("//g/x/")));
 });
@@ -166,20 +166,26 @@ test("a worker cancels what members have left after the caller's scan", async ()
   };
   startSpawning(client);
   await world.advance(100);
-  await run(task.cancel());
+  await run(task.cancel({ allDescendants: true }));
   const before = await run(mail.count());
   await world.advance(10_000);
   const { waiting, cancelled } = await run(mail.counts());
   assert.deepEqual([waiting, cancelled > before], [0, true], `${cancelled} are cancelled, and ${before} were there`);
 });
 
-test("allDescendants: false leaves what finished members have spawned", async () => {
-  const { run, world, submit, startSpawning, mail, countsOf } = withMails(200);
-  const task = await submit();
-  startSpawning();
-  await world.advance(100);
-  await run(task.cancel({ allDescendants: false }));
-  await world.advance(5_000);
-  const { done, cancelled } = await countsOf(task);
-  assert.deepEqual([await run(mail.count({ state: "waiting" })), done > 0, cancelled > 0], [done, true, true]);
-});
+for (const [name, cancel] of Object.entries({
+  "cancel()": (task) => task.cancel(),
+  "allDescendants: false": (task) => task.cancel({ allDescendants: false }),
+  "cancelAll()": (_, imports) => imports.cancelAll({ state: ["waiting", "running"] }),
+})) {
+  test(`${name} leaves what finished members have spawned`, async () => {
+    const { run, world, submit, startSpawning, imports, mail, countsOf } = withMails(200);
+    const task = await submit();
+    startSpawning();
+    await world.advance(100);
+    await run(cancel(task, imports));
+    await world.advance(5_000);
+    const { done, cancelled } = await countsOf(task);
+    assert.deepEqual([await run(mail.count({ state: "waiting" })), done > 0, cancelled > 0], [done, true, true]);
+  });
+}

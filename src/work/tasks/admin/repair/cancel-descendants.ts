@@ -31,7 +31,8 @@ export interface TaskCancelOptions extends CallOptions {
   /**
    * By default, the call also cancels the children from before a `continueWith`, and those of a task that has ended
    * without success, for example at its deadline, at any depth. Repeat it if it fails.
-   * With true, it does so even if the task has succeeded, or has failed and refuses. With false, it cancels only the children of the current run.
+   * With true, it does so even if the task has succeeded, or has failed and refuses, and also cancels what the finished members
+   * of its groups have left. With false, it cancels only the children of the current run.
    */
   readonly allDescendants?: boolean;
   /**
@@ -59,17 +60,18 @@ export async function cancelWithDescendants(
   typeContext: TaskTypeContext,
   id: string,
   ctx: OperationContext,
-  { allDescendants: evenIfDone = false, keepSteps }: Pick<TaskCancelOptions, "allDescendants" | "keepSteps">,
+  { allDescendants = false, keepSteps }: Pick<TaskCancelOptions, "allDescendants" | "keepSteps">,
 ): Promise<boolean> {
   const { store, type } = typeContext;
   try {
     const before = await readMarkers(typeContext, [id], ctx);
+    const cancelRest = (): Promise<void> => cancelDescendants(typeContext, [id], before, ctx, allDescendants);
     const isCancelled = await cancelUnlessDone(typeContext, id, ctx, keepSteps).catch(async (error: unknown) => {
-      if (evenIfDone && hasCode(error, "FAILED_PRECONDITION")) await cancelDescendants(typeContext, [id], before, ctx);
+      if (allDescendants && hasCode(error, "FAILED_PRECONDITION")) await cancelRest();
       throw error;
     });
-    if (isCancelled || evenIfDone || (await readRecords(store, [{ type, id }], ctx))[0]?.state !== "done")
-      await cancelDescendants(typeContext, [id], before, ctx);
+    if (isCancelled || allDescendants || (await readRecords(store, [{ type, id }], ctx))[0]?.state !== "done")
+      await cancelRest();
     return isCancelled;
   } catch (error) {
     throw hasCode(error, "TIMEOUT", "ABORTED") ? outcomeUnknown("the cancellation", error) : error;
@@ -159,6 +161,7 @@ function interrupted({ type }: TaskTypeContext, ids: readonly string[], cause: u
 /**
  * Cancel the parents first, so that they neither react to the end of a child nor start another.
  * @param before their markers from before that. The archive may expire at once, and a legacy one lacks them.
+ * @param scansMembers also reaches what the finished members of groups have left, which takes a large group long
  * @throws QuorateError `PERMISSION_DENIED`, once it has cancelled the descendants that this client may write
  */
 async function cancelDescendants(
@@ -166,8 +169,9 @@ async function cancelDescendants(
   ids: readonly string[],
   before: ReadonlySet<string>,
   ctx: OperationContext,
+  scansMembers = false,
 ): Promise<void> {
-  const denied = await cancelPermitted(typeContext, ids, before, ctx);
+  const denied = await cancelPermitted(typeContext, ids, before, ctx, scansMembers);
   if (denied.length === 0) return;
   const types = [...new Set(denied)].map((type) => JSON.stringify(type)).join(", ");
   const message =
@@ -183,6 +187,7 @@ async function cancelPermitted(
   ids: readonly string[],
   before: ReadonlySet<string>,
   ctx: OperationContext,
+  scansMembers: boolean,
 ): Promise<string[]> {
   const denied: string[] = [];
   for (const marker of new Set([...before, ...(await readMarkers(typeContext, ids, ctx))])) {
@@ -190,14 +195,14 @@ async function cancelPermitted(
     const ofChild = type === typeContext.type ? typeContext : typeContext.otherType(type);
     try {
       if (isGroupId(run)) {
-        await stopGroup(typeContext.store, { type, id: run }, ctx, true);
-        denied.push(...(await cancelLeftByMembers(ofChild, run, ctx)));
+        await stopGroup(typeContext.store, { type, id: run }, ctx, scansMembers);
+        if (scansMembers) denied.push(...(await cancelLeftByMembers(ofChild, run, ctx)));
         continue;
       }
       for await (const children of childrenOf(ofChild, run, ctx)) {
         const markers = await readMarkers(ofChild, children, ctx);
         await cancelTasks(ofChild, children, () => true, ctx);
-        denied.push(...(await cancelPermitted(ofChild, children, markers, ctx)));
+        denied.push(...(await cancelPermitted(ofChild, children, markers, ctx, scansMembers)));
       }
     } catch (error) {
       if (!hasCode(error, "PERMISSION_DENIED")) throw error;
@@ -221,7 +226,10 @@ export async function cancelLeftByMembers(
     // The mention of a child may be split between two chunks.
     const parents = kvs.filter(({ key, value }) => !key.endsWith("/0000") || MENTIONS_CHILD.test(value));
     const ids = new Set(parents.map(({ key }) => prefix + key.slice(archives.length).split("/")[0]));
-    for (const type of await cancelPermitted(typeContext, [...ids], new Set(), ctx)) denied.add(type);
+    for (const batch of batchesOf([...ids], CONCURRENT_READS)) {
+      const types = await Promise.all(batch.map((id) => cancelPermitted(typeContext, [id], new Set(), ctx, true)));
+      for (const type of types.flat()) denied.add(type);
+    }
   }
   return [...denied];
 }
