@@ -285,7 +285,7 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
   });
 
   await Promise.all([embedded, hostKilled, postgres, cluster]);
-  // The test needs neither a clone nor Docker.
+  // The test needs no Docker.
   const notRun = [...unused].map((text) => text.split(" ", 2).join(" "));
-  assert.deepEqual(notRun, ["(cd /path/to/quorate", "docker run"], "only these blocks may be left out");
+  assert.deepEqual(notRun, ["docker run"], "only this block may be left out");
 });

@@ -21,7 +21,8 @@ export default defineConfig({
   themeConfig: {
     logo: "/logo.svg",
     nav: [
-      { text: "Tutorial", link: urlOf("docs/start/tutorial.md") },
+      { text: "Tutorial", link: urlOf("docs/postgres/tutorial.md") },
+      { text: "Recipes", link: urlOf("docs/recipes/README.md"), activeMatch: "^/docs/recipes/" },
       { text: "Index", link: urlOf("docs/README.md") },
       { text: "PostgreSQL", link: urlOf("docs/postgres/setup.md"), activeMatch: "^/docs/postgres/" },
       { text: "Production", link: urlOf("docs/start/production.md") },
