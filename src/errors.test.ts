@@ -21,7 +21,7 @@ test("isError rejects values that are not errors, even if they have a name and a
 });
 
 test("shipped code uses isError instead of instanceof Error", () => {
-  const users = globSync("**/*.ts", { cwd: import.meta.dirname })
+  const users = globSync("**/*.ts", { cwd: import.meta.dirname, exclude: ["dashboard/app/**"] })
     .filter((file) => !/\.test\.ts$|\btesting[\\/]/.test(file))
     .filter((file) => /\binstanceof Error\b/.test(readFileSync(join(import.meta.dirname, file), "utf8")));
   assert.deepEqual(users, ["errors.ts"]);

@@ -8,6 +8,7 @@ import { read, root } from "./page.ts";
 const VARIABLE_KINDS: Readonly<Record<string, readonly string[]>> = {
   "src/client/kv/names.ts": [],
   "src/transactions/saga/record.ts": ["saga", "tcc"],
+  "src/work/operations/known-names.ts": ["queue", "task", "topic"],
   "src/work/queue/queue.ts": ["queue", "task"],
   "src/work/handlers/worker-registry.ts": ["queue", "task"],
 };

@@ -110,7 +110,7 @@ export const coordinator: readonly Mutant[] = [
     "Peng, Dabek, Large-scale Incremental Processing Using Distributed Transactions and Notifications (2010)",
     {
       file: branch,
-      text: "        ...[...this.#writes.keys()].flatMap((writtenKey) => this.#noLocks(writtenKey)),\n",
+      text: "        ...[...this.#writes.keys()].flatMap((writtenKey) => this.#noLocks(writtenKey, ignored)),\n",
       replacement: "",
     },
   ),

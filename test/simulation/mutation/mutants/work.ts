@@ -320,8 +320,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/admin/changes/unique-submit.ts",
-        text: "compare: [isMarkerUnchanged]",
-        replacement: "compare: []",
+        text: "write([isMarkerUnchanged, ",
+        replacement: "write([",
       },
     ],
   },
@@ -350,8 +350,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/format/unique-marker.ts",
-        text: "compare: [comparison(key, { value })]",
-        replacement: "compare: []",
+        text: "[comparison(key, { value }), ...conditions]",
+        replacement: "[...conditions]",
       },
     ],
   },

@@ -62,12 +62,12 @@ export async function removeNotices(
 /** Returns the types that have a key with a prefix. */
 export async function typesWith(
   types: readonly TaskTypeContext[],
-  prefixOf: (keys: TaskKeys) => ByteString,
+  prefixIn: (keys: TaskKeys) => ByteString,
   ctx: OperationContext,
 ): Promise<TaskTypeContext[]> {
   const found: TaskTypeContext[] = [];
   for (const batch of batchesOf(types, TYPES_PER_READ)) {
-    const reads = batch.map(({ keys }) => getPrefixOp(prefixOf(keys), { countOnly: true, maxCount: 1 }));
+    const reads = batch.map(({ keys }) => getPrefixOp(prefixIn(keys), { countOnly: true, maxCount: 1 }));
     const { counts } = await readNamed((batch[0] as TaskTypeContext).store, { counts: reads }, ctx);
     found.push(...batch.filter((_, at) => counts[at]?.count !== 0));
   }
