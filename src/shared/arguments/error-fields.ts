@@ -26,8 +26,11 @@ const LOST = Symbol("lost");
 
 type Fields = Record<string, unknown>;
 
-/** @param isBare set if one of its enumerable fields cannot be kept. They are then all filtered. */
-export function fieldsOfError(error: object, isBare: boolean, classes?: ClassRegistry): Fields {
+/**
+ * @param isBare set if one of its enumerable fields cannot be kept. They are then all filtered.
+ * @param losesData set to lose those fields instead, if `isBare` is set
+ */
+export function fieldsOfError(error: object, isBare: boolean, classes?: ClassRegistry, losesData = false): Fields {
   const { name, message, code, toJSON } = error as Fields;
   const own: unknown = isBare ? undefined : typeof toJSON === "function" ? toJSON.call(error, "") : error;
   const fields = {
@@ -36,7 +39,10 @@ export function fieldsOfError(error: object, isBare: boolean, classes?: ClassReg
     code: typeof code === "object" ? undefined : code,
     ...(typeof own === "object" && own),
   } as Fields;
-  const filtered = new Set([...INNER.filter((key) => key in error), ...(isBare ? dataFieldsOf(error) : [])]);
+  const data = isBare ? dataFieldsOf(error) : [];
+  const isData = (key: string): boolean => !INNER.includes(key) && !isWithheld(key);
+  if (losesData) withLostParts(fields, data.filter(isData));
+  const filtered = new Set([...INNER.filter((key) => key in error), ...(losesData ? [] : data)]);
   const inner = [...filtered].filter((key) => !Object.hasOwn(fields, key));
   const lost = lostPartsOf(error);
   return inner.length === 0

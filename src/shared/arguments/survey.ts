@@ -37,6 +37,8 @@ export interface SurveyOptions {
   /** Whether its receiver expects the type that was given. A `Temporal` value that would become text is then refused. */
   readonly isInput?: boolean | undefined;
   readonly classes?: ClassRegistry | undefined;
+  /** Whether the `bareErrors` lose their other fields, to save space. */
+  readonly losesErrorData?: boolean | undefined;
 }
 
 export interface Survey {
@@ -52,6 +54,8 @@ export interface Refusal {
   readonly isTooLarge: boolean;
   /** Set if there is a better one than to give plain or less data. */
   readonly remedy?: string;
+  /** Those that were found before the limit was reached. */
+  readonly bareErrors?: Survey["bareErrors"];
 }
 
 export type Kind = "array" | "object" | "toJSON" | "boxed" | "Date" | "Map" | "Set" | "Error" | "bytes" | "opaque";
@@ -131,7 +135,8 @@ export function survey(value: unknown, options: SurveyOptions): Survey | Refusal
     found = walk.visit(value, "");
   }
   if (found === null) return walk;
-  if (found.excess !== undefined) return { problem: found.excess, isTooLarge: true };
+  const { bareErrors } = walk;
+  if (found.excess !== undefined) return { problem: found.excess, isTooLarge: true, ...(bareErrors && { bareErrors }) };
   const path = found.keys.reverse().map(accessor).join("");
   const shown = path.length > MAX_PATH_LENGTH ? `${path.slice(0, MAX_PATH_LENGTH)}…` : path;
   const place = path === "" ? `is ${found.part}` : `has ${found.part} at ${shown}`;
@@ -347,7 +352,7 @@ class Walk implements Survey {
     }
     this.#bytes = before;
     (this.bareErrors ??= new Set()).add(error);
-    return this.#fields(fieldsOfError(error, true, this.#classes));
+    return this.#fields(fieldsOfError(error, true, this.#classes, this.#options.losesErrorData));
   }
 
   #count(bytes: number): Finding | null {

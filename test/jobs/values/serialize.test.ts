@@ -163,6 +163,18 @@ test("a returned error with a field that cannot be kept has its other fields, wi
   }
 });
 
+test("the responses of returned errors are lost instead of making their value too large", () => {
+  // The survey's lower bound finds the first excess, and only the JSON shows the second.
+  for (const data of ["x".repeat(150_000), '"'.repeat(100_000)]) {
+    const failure = () =>
+      Object.assign(new Error("not found", { cause: "gone" }), { request: new Socket(), response: { data } });
+    assert.equal(copy([failure()])[0].response.data, data);
+    const got = copy(Array.from({ length: 100 }, failure));
+    assert.deepEqual([got.length, got[99].message, got[99].cause], [100, "not found", "gone"]);
+    assert.throws(() => got[99].response, { code: "RESULT_NOT_STORED" });
+  }
+});
+
 test("numbers and maps that are far too large are refused before they are serialized", () => {
   const maxBytes = 100_000;
   const floats = Array.from({ length: 1_000 }, (_, at) => Math.sqrt(at + 2) / 100);
