@@ -230,6 +230,29 @@ scenario("erasing a customer creates no follower and leaves none, but others get
   for (const path of ["ended/", "g/when-ended/"]) assert.equal(await countKeys(client, path), 0);
 });
 
+test("an erasure that times out holds back its followers for a second call", async () => {
+  const world = new MemoryWorld();
+  const client = addClient(world);
+  const { q } = client;
+  const followed = [];
+  const handler = async (_, task) => {
+    task.onCancel("undo", () => client.sleep(20_000));
+    await task.sleep("wait", 86_400_000);
+  };
+  const job = q.tasks.define("job", handler, BOTH);
+  job.start({ concurrency: 2 });
+  q.tasks.type("alert").work(({ id }) => void followed.push(id));
+  const erase = (customer) => world.runUntil(q.tasks.erase({ labels: { customer }, waitMs: 1_000 }));
+  await world.runUntil(job.submitAll(["erased", "kept"].map((id) => ({ input: null, id, labels: { customer: id } }))));
+  await world.advance(1_000);
+  for (const customer of ["erased", "kept"]) await assert.rejects(erase(customer), { code: "TIMEOUT" });
+  await world.advance(60_000);
+  assert.equal(await erase("erased"), 1);
+  assert.deepEqual(followed, []);
+  await world.advance(600_000);
+  assert.deepEqual(followed, ["kept"]);
+});
+
 scenario("a follower must be a task type of the same client, or a name", async ({ q }, world) => {
   assert.throws(() => q.tasks.type("job", { whenEnded: { failed: () => {} } }), /whenEnded.failed .* give a task type/);
   const failed = addClient(world).q.tasks.type("alert");

@@ -52,7 +52,7 @@ export async function erase(store: Store, typeOf: TypeOf, options: TaskEraseOpti
   using ctx = new OperationContext(store.clock, call);
   const selected = (): CallOptions & { labels: TaskLabels } => ({ ...ctx.callOptions(), labels });
   const types = await Array.fromAsync(readableNames(store, "task", ctx), (name) => typeOf(name).childType.typeContext);
-  await using _hold = await holdFollowers(store, types, { labels, waitMs }, ctx);
+  const releaseFollowers = await holdFollowers(store, types, { labels, waitMs }, ctx);
   const deadline = store.clock.now() + waitMs;
   let checkedAt: number;
   // Cancels again in each round, because a task can submit others before it ends.
@@ -76,6 +76,8 @@ export async function erase(store: Store, typeOf: TypeOf, options: TaskEraseOpti
   const left = await all.count(selected());
   if (left > 0)
     throw refusal(() => `${left} of the tasks remain, which were submitted or retried meanwhile: erase again`);
+  // After an error, the hold stays for the next call.
+  await releaseFollowers?.();
   return erased;
 }
 

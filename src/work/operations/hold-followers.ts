@@ -6,18 +6,18 @@ import { holdOp } from "../tasks/format/notice-writes.ts";
 import type { TaskLabels } from "../tasks/format/task/labels.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
 
-/** How much longer than its wait an erasure may take. If its client stops, the followers come after that. */
+/** How much longer than its wait an erasure may take. If it fails or its client stops, the followers come after that. */
 const MARGIN_MS = 600_000;
 const MAX_WAIT_MS = 86_400_000;
 const RELEASE = { timeoutMs: 5_000 };
 
-/** It writes nothing unless a type has had `whenEnded`. */
+/** Returns a function that ends the hold. It writes nothing unless a type has had `whenEnded`. */
 export async function holdFollowers(
   store: Store,
   types: readonly TaskTypeContext[],
   { labels, waitMs }: { readonly labels: TaskLabels; readonly waitMs: number },
   ctx: OperationContext,
-): Promise<AsyncDisposable | undefined> {
+): Promise<(() => Promise<void>) | undefined> {
   const followed = await typesWith(types, (keys) => keys.endingMarker, ctx);
   if (followed.length === 0) return undefined;
   // A full store takes no followers either, and a role that cannot write a type ends none of its tasks.
@@ -32,5 +32,5 @@ export async function holdFollowers(
     await store.txn(request, ctx.callOptions()).catch(unlessRefused);
   }
   // The lease also expires.
-  return { [Symbol.asyncDispose]: () => store.revokeLease(lease.id, RELEASE).catch(() => undefined) };
+  return () => store.revokeLease(lease.id, RELEASE).catch(() => undefined);
 }
