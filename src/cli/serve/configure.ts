@@ -6,6 +6,7 @@ import { authProblems } from "../../server/member/access/settings.ts";
 import { dataDirPathProblem } from "../../server/member/data-dir-path.ts";
 import { etcdDataProblem, holdsEtcdData } from "../../server/member/etcd-directory.ts";
 import { tlsProblems } from "../../server/member/tls/contexts.ts";
+import { utf16EnvFileProblem } from "../../server/member/utf16-env-file.ts";
 import { identityName } from "../../server/persistence/identity.ts";
 import { AS_ETCD, type CommandLine, IMAGE_DEFAULTS } from "./command-line.ts";
 import { dataDirOf, type ServeConfig, serveConfig } from "./config.ts";
@@ -16,7 +17,6 @@ import { withImageDefaults } from "./image-defaults.ts";
 import { attempt, type Notify, type Report } from "./report.ts";
 import { SettingReader } from "./setting-reader.ts";
 import { collectSettings, configFilePath, type SettingSources, type Settings } from "./sources.ts";
-import { utf16EnvFileProblem } from "./utf16-env-file.ts";
 
 export interface Configuration {
   /** Usable only if there are no problems. */

@@ -1,12 +1,15 @@
 /** The options of an embedded member, and their defaults. */
 
+import { existsSync } from "node:fs";
 import { resolve } from "node:path";
 import { storeErrors } from "../../../client/connection/errors.ts";
 import { checkOptions } from "../../../shared/arguments/check.ts";
 import { socketPathOf } from "../../../shared/wire/urls.ts";
+import { wrongDirectory } from "../../persistence/errors.ts";
 import type { InitialMember } from "../bootstrap.ts";
 import { checkDataDirPath } from "../data-dir-path.ts";
 import type { MemberOptions } from "../member-options.ts";
+import { utf16EnvFileProblem } from "../utf16-env-file.ts";
 import { EMBEDDED_MEMBER } from "./option-checks.ts";
 
 /**
@@ -97,10 +100,12 @@ export function memberOptions(given: EmbeddedMemberOptions): MemberOptions {
 
 /**
  * The absolute path of the data directory.
- * @throws QuorateError DATA_DIR if no directory may be created with this path
+ * @throws QuorateError DATA_DIR if no directory may be created with this path, or the setting that named another may be lost
  */
 export function dataDirOf({ dataDir = DEFAULT_DIRECTORY }: EmbeddedMemberOptions): string {
   checkDataDirPath(dataDir);
+  const problem = existsSync(dataDir) ? null : utf16EnvFileProblem(process.env);
+  if (problem !== null) throw wrongDirectory(`no new data directory is created, because ${problem}`);
   return resolve(dataDir);
 }
 
