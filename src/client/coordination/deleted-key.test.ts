@@ -26,7 +26,7 @@ for (const [kind, run] of Object.entries(KINDS)) {
     const world = new Participants();
     const kv = Kv.on(world.client().store);
     const running = run(world.join().source, ({ key }) => kv.delete(key));
-    await assert.rejects(world.runUntil(running), { code: "EVICTED" });
+    await assert.rejects(world.runUntil(running), { code: "EVICTED", message: /the function has finished/ });
   });
 
   test(`run() of ${kind} resolves if the response to its release was lost`, async () => {

@@ -10,6 +10,14 @@ export function released(description: string): QuorateError {
   );
 }
 
+export function deletedDuringRun(description: string): QuorateError {
+  return new QuorateError(
+    "EVICTED",
+    GrpcStatus.aborted,
+    `the key of ${description} was deleted before run() released it: the function has finished, but another holder may have run beside it, so check its work`,
+  );
+}
+
 export function evicted(description: string): QuorateError {
   return new QuorateError(
     "EVICTED",

@@ -25,7 +25,7 @@ import { sessionClosed } from "../session/errors.ts";
 import { addToLossReport, reportLostLock } from "../session/loss-report.ts";
 import type { Session } from "../session/session.ts";
 import { holderCallbacksOf } from "../session/shared-session.ts";
-import { evicted } from "./errors.ts";
+import { deletedDuringRun } from "./errors.ts";
 import type { HeldLock } from "./held-lock.ts";
 import { dispose, HoldState, stateOf } from "./hold-state.ts";
 import { runAsHolder } from "./own-holds.ts";
@@ -90,7 +90,7 @@ export class Hold implements HeldLock {
       callbacks,
       drop: async () => await drop(),
       assertHeldUntilRelease: () => {
-        if (missingKeys.has(waiter)) throw evicted(what);
+        if (missingKeys.has(waiter)) throw deletedDuringRun(what);
       },
       report: (event, state) => {
         // A holder that has blocked the event loop may release before anything has noticed the loss.
