@@ -1,5 +1,5 @@
 /** Type tests of followers, and of the handles that a transaction returns. `npm run types` checks this file; it is never run. */
-import type { InTransaction } from "../../../src/client/backends/postgres/in-transaction.ts";
+import type { InTransaction } from "../../../src/backends/postgres/in-transaction.ts";
 import type { EndedTask, Quorate, RelayedSubmission, TaskHandle } from "../../../src/core.ts";
 import { typeOf } from "./type-of.ts";
 
