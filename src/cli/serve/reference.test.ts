@@ -31,13 +31,13 @@ test("the configuration reference matches the code", (t) => {
         .map(([limits, group]) => [group.map(({ name }) => code(`--${name}`)).join(", "), limits]),
     ),
     "## Ignored and refused settings\n",
-    "These are ignored with a warning, whatever their value. A few are refused if enabled, because ignoring them would weaken security or split the cluster.\n",
+    "etcd's other settings, such as `--wal-dir` and those that tune bbolt or Go, are ignored with a warning that gives the reason. `--check` prints those warnings too.\n" +
+      "These are refused if enabled, because ignoring them would weaken security or split the cluster:\n",
     table(
-      ["Settings", "Reason"],
-      ignoredFlags.map(({ names, refused, reason }) => [
-        names.map(code).join(", "),
-        refused === undefined ? prose(reason) : `**refused ${refused}:** ${prose(reason)}`,
-      ]),
+      ["Settings", "Refused", "Reason"],
+      ignoredFlags
+        .filter(({ refused }) => refused !== undefined)
+        .map(({ names, refused, reason }) => [names.map(code).join(", "), refused, prose(reason)]),
     ),
   ];
   t.assert.fileSnapshot(page.join("\n"), PAGE, { serializers: [String] });
