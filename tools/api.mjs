@@ -39,6 +39,8 @@ const INTERNAL_TYPES = [
   "OperationContext",
   "TaskContext",
   "AsJson",
+  "RelayedOptions",
+  "DirectOptions",
   "InputArguments",
   "ObservedStore",
   "QuorateErrorOptions",

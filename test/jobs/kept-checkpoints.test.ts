@@ -37,7 +37,7 @@ for (const [kind, state, options] of [
   ["a checkpoint", { at: 8n }, {}],
   ["a checkpoint in chunks", "x".repeat(1_500_000), {}],
   ["a workflow's checkpoint", 8, { usesSteps: true }],
-]) {
+] as const) {
   for (const keepCheckpoint of [true, false]) {
     scenario(
       `${kind} refuses a plain retry, and follows keepCheckpoint: ${keepCheckpoint}`,

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { inspect } from "node:util";
 import { PATHS } from "../../src/work/tasks/format/steps/step-format.ts";
 import { addClient } from "./program.ts";
-import { FINISHED, fail, hang, markers, STARTED, scenario, work } from "./unique-cases.ts";
+import { FINISHED, fail, markers, STARTED, scenario, work } from "./unique-cases.ts";
 
 scenario('"finished" holds through a run, a backoff, a wait and a continuation', async ({ q, sleep }) => {
   const type = q.tasks.type("t", { retry: () => 1_000 });

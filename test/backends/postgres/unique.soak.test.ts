@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { encrypted } from "../../../src/integrations/encryption/index.ts";
-import { FINISHED, markers } from "../../jobs/unique-cases.ts";
+import { markers } from "../../jobs/unique-cases.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { uniqueKeys } from "../../upgrades/scenarios/unique-keys.ts";

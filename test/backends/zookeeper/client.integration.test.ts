@@ -52,7 +52,7 @@ describe("ZooKeeper client", { skip: missing(ZOOKEEPER), timeout: 300_000 }, () 
       ["/gone-lock", q.lock("gone-lock")],
       ["/gone-writer", q.readWriteLock("gone-writer").write],
       ["/gone-pool/leases", q.semaphore("gone-pool", { permits: 1 })],
-    ]) {
+    ] as const) {
       const evict = async () => await promisify(admin.remove.bind(admin))(`${path}/${(await children(path))[0]}`, -1);
       await assert.rejects(resource.run(evict, LIMIT), { code: "EVICTED" });
     }

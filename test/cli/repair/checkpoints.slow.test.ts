@@ -30,5 +30,5 @@ test("a retry says whether it keeps the checkpoint, and a bulk retry names what 
     keepCheckpoint: true,
   });
   await cli("task retry billing --all --no-keep-checkpoint");
-  assert.deepEqual(await Promise.all([..."abcd"].map((id) => type.handle(id).result())), [8, null, 8, null]);
+  assert.deepEqual(await Promise.all(["a", "b", "c", "d"].map((id) => type.handle(id).result())), [8, null, 8, null]);
 });

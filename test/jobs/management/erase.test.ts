@@ -34,7 +34,10 @@ test("runs the cleanups of unfinished and failed workflows, and deletes only the
   await submit(["other"], bob);
   await run(q.tasks.type("invoice").submit(null, { labels: ann }));
   assert.equal(await run(q.tasks.erase({ labels: ann })), 4);
-  assert.deepEqual([cleaned.sort(), await found(ann), await found(bob)], [["failed", "sleeps"], [], ["account other"]]);
+  assert.deepEqual(
+    [cleaned.sort((a, b) => a.localeCompare(b)), await found(ann), await found(bob)],
+    [["failed", "sleeps"], [], ["account other"]],
+  );
   assert.equal(await run(q.tasks.erase({ labels: ann })), 0);
 });
 
@@ -69,7 +72,7 @@ test("deletes nothing if a cancelled task does not end within waitMs", async () 
 test("keeps a workflow that fails between the check of cleanups and the deletion", async (t) => {
   const { run, q, account, cleaned, found, submit } = withAccounts();
   await submit(["bare"]);
-  const { purge } = AllTypes.prototype;
+  const purge = Reflect.get(AllTypes.prototype, "purge");
   t.mock.method(AllTypes.prototype, "purge").mock.mockImplementationOnce(async function (...args) {
     await assert.rejects((await account.submit(null, { id: "late", labels: ann })).result(), { code: "TASK_FAILED" });
     return await purge.apply(this, args);

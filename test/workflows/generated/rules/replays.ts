@@ -2,7 +2,7 @@
 import { instructionsIn } from "../../../../src/simulator/cluster/steps/script.ts";
 import { executionIn, isInjected } from "../errors.ts";
 import { type Decision, type Event, type History, positionIn, ROOT_ID, successive } from "../history.ts";
-import { pairedAt, withLabel } from "../refunds.ts";
+import { pairedAt } from "../refunds.ts";
 import { broken, type Findings, tolerated } from "./finding.ts";
 import { REFUSAL } from "./refusals.ts";
 
