@@ -51,6 +51,8 @@ const INTERNAL_TYPES = [
   "MessageArguments",
   "MessageName",
   "MessageValue",
+  "DirectOptions",
+  "RelayedOptions",
 ];
 
 const application = await Application.bootstrap({
