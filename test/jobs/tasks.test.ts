@@ -166,7 +166,8 @@ test("a task that is waiting for a retry reports why its last attempt failed", a
   const waits = { state: "waiting", stage: "backingOff", reason: "Error: no paper" } as const;
   assert.deepEqual(await world.runUntil(task.status()), { ...waits, attempts: 1, progress: null });
   const { value } = await world.runUntil(q.tasks.type("print").list().next());
-  assert.deepEqual(value, { ...waits, type: "print", id: "a" });
+  const { submittedAt } = await world.runUntil(task.status({ details: true }));
+  assert.deepEqual(value, { ...waits, type: "print", id: "a", submittedAt });
   await world.runUntil(worker.drain());
 });
 

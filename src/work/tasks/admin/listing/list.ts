@@ -24,6 +24,7 @@ import { checkFilter, isUnindexed, SCAN, type Search, selectionOf, type TaskScan
 import { type ExaminedTask, Matcher } from "./match.ts";
 import type { ListedTask } from "./sources.ts";
 import { needsWorker, postponementOf, withKeyAndLabels } from "./status.ts";
+import { readSubmissionTimes } from "./submission-times.ts";
 
 /** Options of `TaskType.list`. */
 export interface TaskListOptions extends ReadOptions, TaskScanOptions {
@@ -66,6 +67,9 @@ export interface TaskSummary {
   readonly attempts?: number;
   /** Up to 16 waits of a suspended task. Absent once one has ended, so that the task waits for a worker. */
   readonly waitingFor?: readonly TaskWait[];
+  /** The times that filters compare, in Unix milliseconds. Absent if they were not retained. */
+  readonly submittedAt?: number;
+  readonly finishedAt?: number;
 }
 
 /**
@@ -78,7 +82,8 @@ export async function* listTasks(
   typeContext: TaskTypeContext,
   options?: TaskCountOptions,
 ): AsyncGenerator<TaskSummary, void, undefined> {
-  yield* matchingTasks(typeContext, checkFilter("tasks.list", options, LIST, typeContext.store.clock.wallClock()));
+  const checked = checkFilter("tasks.list", options, LIST, typeContext.store.clock.wallClock());
+  yield* matchingTasks(typeContext, checked, true);
 }
 
 export function checkCount(options: TaskCountOptions | undefined, now: number): Checked {
@@ -90,7 +95,7 @@ export async function countMatches(typeContext: TaskTypeContext, options?: TaskC
   const { search, limit = Number.POSITIVE_INFINITY, onProgress: _, ...read } = checked;
   let count = 0;
   if (isUnindexed(search) || (search.stage ?? search.labels) !== undefined || search.prefix !== "") {
-    for await (const _task of matchingTasks(typeContext, checked)) count++;
+    for await (const _task of matchingTasks(typeContext, checked, false)) count++;
   } else {
     const { counts } = await countTasks(typeContext, read);
     for (const state of search.states) count += counts[state];
@@ -113,12 +118,13 @@ function withoutUnset(options: TaskCountOptions | undefined): TaskCountOptions |
 async function* matchingTasks(
   typeContext: TaskTypeContext,
   options: Checked,
+  withTimes: boolean,
 ): AsyncGenerator<TaskSummary, void, undefined> {
   const { search, limit = Number.POSITIVE_INFINITY, onProgress, ...read } = options;
   using ctx = new OperationContext(typeContext.store.clock, read);
   let [examined, matched] = [0, 0];
   if (limit <= 0) return;
-  for await (const batch of scanTasks(typeContext, search, ctx, read)) {
+  for await (const batch of scanTasks(typeContext, search, ctx, read, withTimes)) {
     const tasks = batch.tasks.slice(0, Math.ceil(limit - matched));
     yield* tasks;
     examined += batch.examined;
@@ -140,6 +146,7 @@ export async function* scanTasks(
   search: Search,
   ctx: OperationContext,
   read?: ReadOptions,
+  withTimes = false,
 ): AsyncGenerator<ScannedTasks, void, undefined> {
   const matcher = new Matcher(typeContext, search, ctx);
   const nextRead = (): ReadOptions => {
@@ -151,17 +158,22 @@ export async function* scanTasks(
     if (possible.length < listed.length) yield { tasks: [], examined: listed.length - possible.length };
     for (const batch of batchesOf(possible, PAGE)) {
       if (read?.signal?.aborted) ctx.throwIfDone();
-      yield { tasks: await summarize(typeContext, batch, matcher, read ?? nextRead()), examined: batch.length };
+      const tasks = await summarize(typeContext, batch, matcher, read ?? nextRead(), withTimes);
+      yield { tasks, examined: batch.length };
     }
   }
 }
 
-/** Summarizes those of the tasks that still exist and match, in the given order. */
+/**
+ * Summarizes those of the tasks that still exist and match, in the given order.
+ * @param withTimes whether to read the `submittedAt` of unfinished tasks, which takes another request
+ */
 export async function summarize(
   typeContext: TaskTypeContext,
   tasks: readonly ListedTask[],
   matcher: Matcher,
   options: ReadOptions,
+  withTimes = true,
 ): Promise<TaskSummary[]> {
   const { store, layout, keys, type } = typeContext;
   const { search } = matcher;
@@ -214,16 +226,26 @@ export async function summarize(
       record.state === "open" ? await currentStage(typeContext, id, record, stored, options) : { stage: stored };
     const match = stage === (search.stage ?? stage) ? await matcher.test(task) : null;
     if (match === null) return [];
-    if (match === "moved") return await summarize(typeContext, [{ id }], matcher, options);
+    if (match === "moved") return await summarize(typeContext, [{ id }], matcher, options, withTimes);
     const { attempts, reason } = record as { readonly attempts?: number; readonly reason?: string };
     if (needsWorker(stage)) outage ??= totalOutage(typeContext, kvs.values(), options);
+    const { submittedAt, finishedAt } = task.history;
     const optional = {
       ...(attempts !== undefined && { attempts }),
       ...(reason !== undefined && { reason: typeContext.codec.cipher.showText(reason) }),
       ...postponementOf(typeContext, record, stage, needsWorker(stage) ? await outage : undefined),
       ...waits,
+      ...(submittedAt !== undefined && { submittedAt }),
+      ...(finishedAt !== undefined && { finishedAt }),
     };
     return [withKeyAndLabels({ type, id, state: STATE_OF[stage], stage, ...optional }, task.history)];
   };
-  return (await Promise.all(tasks.map(summaryOf))).flat();
+  const summaries = (await Promise.all(tasks.map(summaryOf))).flat();
+  if (!withTimes) return summaries;
+  const matches = summaries.flatMap(({ id }) => found.get(id) ?? []);
+  const times = await readSubmissionTimes(typeContext, matches, options);
+  return summaries.map((summary) => {
+    const submittedAt = times.get(summary.id);
+    return submittedAt === undefined ? summary : { ...summary, submittedAt };
+  });
 }

@@ -3,7 +3,7 @@ import type { OperationContext } from "../../../../client/context/operation-cont
 import { readKeys } from "../../../../client/kv/multi-read.ts";
 import { decodeHistory, decodeRecord } from "../../format/task/format.ts";
 import type { History } from "../../format/task/record.ts";
-import { readFinishedHistory, readInput, readOpenHistory } from "../../store/history.ts";
+import { readInput, readOpenHistory } from "../../store/history.ts";
 import { currentDueAt } from "../../store/steps/current-waits.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import type { TaskSummary } from "./list.ts";
@@ -13,12 +13,10 @@ import { readHolder, type TaskHolder } from "./status.ts";
 export interface TaskPageEntry extends TaskSummary {
   /** Absent if it is large, or was not retained. */
   readonly input?: unknown;
-  readonly submittedAt?: number;
   /** When a waiting task's delay, backoff or first wait ends. */
   readonly dueAt?: number;
   /** When a finished task's last attempt started. */
   readonly startedAt?: number;
-  readonly finishedAt?: number;
   readonly worker?: TaskHolder;
 }
 
@@ -37,18 +35,6 @@ export async function withDetails(
     );
   }
   return entries;
-}
-
-export async function readSubmittedAt(
-  typeContext: TaskTypeContext,
-  id: string,
-  ctx: OperationContext,
-): Promise<number | undefined> {
-  const [kv] = (await readKeys(typeContext.store, [typeContext.keys.record(id)], ctx)).values();
-  if (kv === undefined) return undefined;
-  const record = decodeRecord(kv.key, kv.value);
-  if (record.state !== "open") return (await readFinishedHistory(typeContext, id, record, ctx)).submittedAt;
-  return (await readOpenHistory(typeContext, id, record, ctx, { skipLargeInput: true })).submittedAt;
 }
 
 async function entryOf(typeContext: TaskTypeContext, task: TaskSummary, ctx: OperationContext): Promise<TaskPageEntry> {

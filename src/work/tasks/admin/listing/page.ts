@@ -11,9 +11,10 @@ import { labelSource } from "./label-index.ts";
 import { summarize, type TaskSummary } from "./list.ts";
 import { Matcher } from "./match.ts";
 import { MAX_EXAMINED, newestTasks, type PageQuery } from "./newest.ts";
-import { readSubmittedAt, type TaskPageEntry, withDetails } from "./page-details.ts";
+import { type TaskPageEntry, withDetails } from "./page-details.ts";
 import { scanRange } from "./record-scan.ts";
 import { sourcesOf } from "./sources.ts";
+import { readSubmittedAt } from "./submission-times.ts";
 
 /** Options of `TaskType.page`. */
 export interface TaskPageOptions extends CallOptions, TaskFilter {
@@ -26,7 +27,7 @@ export interface TaskPageOptions extends CallOptions, TaskFilter {
    * the order in which they are stored. Unfinished tasks selected by `prefix` or `labels` are ordered by submission.
    */
   readonly order?: "newest";
-  /** Adds each task's times and input. A large input is omitted. */
+  /** Adds each task's input, worker, and due and start times. A large input is omitted. */
   readonly details?: boolean;
 }
 
