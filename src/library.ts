@@ -306,7 +306,7 @@ export type {
 export type { TaskPage, TaskPageOptions } from "./work/tasks/admin/listing/page.ts";
 export type { TaskPageEntry } from "./work/tasks/admin/listing/page-details.ts";
 export type { RunnableTasks } from "./work/tasks/admin/listing/runnable.ts";
-export type { TaskDetails, TaskHolder, TaskStatus } from "./work/tasks/admin/listing/status.ts";
+export type { TaskDetails, TaskHold, TaskHolder, TaskStatus } from "./work/tasks/admin/listing/status.ts";
 export type {
   PendingMessage,
   TaskGroupStatus,

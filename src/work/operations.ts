@@ -42,6 +42,7 @@ export {
   readActivity,
 } from "./operations/views/activity.ts";
 export { type QueueRow, queueRow, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
+export { holdSentence, type SentencePart } from "./operations/views/hold-sentence.ts";
 export {
   readKeyBacklogs,
   type TaskKeyFilter,
@@ -53,6 +54,7 @@ export type { Repair, Repairable } from "./operations/views/repairs.ts";
 export { findById, findByLabels } from "./operations/views/search.ts";
 export { readTypeSettings } from "./operations/views/settings.ts";
 export type { StepAttempts } from "./operations/views/step-attempts.ts";
+export { readStepDurations, type StepDuration, type StepDurations } from "./operations/views/step-durations.ts";
 export { resultsOfSteps } from "./operations/views/step-results.ts";
 export {
   type Explanation,

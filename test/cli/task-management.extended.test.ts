@@ -76,8 +76,9 @@ test("tables and JSON show stages and workers, and plain output does not", { tim
   await type.submit(null, { id: "later", delayMs: 3_600_000 });
   const json = (line: string) => output(`${line} -w json`).then(JSON.parse);
   assert.equal(await output("task list staged --stage delayed"), "later\twaiting\t\t\n");
+  const { submittedAt } = await type.handle("now").status({ details: true });
   assert.deepEqual((await json("task list staged --stage ready")).tasks, [
-    { id: "now", state: "waiting", stage: "ready" },
+    { id: "now", state: "waiting", stage: "ready", submittedAt },
   ]);
   assert.match((await cli("task list staged --stage ready --state done")).stderr, /is waiting, not done/);
   assert.partialDeepStrictEqual((await json("task list")).types, [

@@ -2,6 +2,7 @@
 
 import type { TaskDetails, TaskError, TaskHolder, TaskRewind, TaskStep, TaskWait } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
+import { holdSentence } from "../../work/operations.ts";
 import { labelsText } from "./task-labels.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
 
@@ -79,6 +80,17 @@ export function postponedText(postponed: TaskDetails<unknown>["postponed"]): str
   return postponed === undefined ? [] : [`postponed (${postponed.code}): ${postponed.message}`];
 }
 
+/** Says what holds a task, as one item. Returns no item if nothing does. */
+export function holdText(type: string, status: Pick<TaskDetails<unknown>, "heldBy" | "key">): string[] {
+  const parts = holdSentence(type, status).map((part) => {
+    if (typeof part === "string") return part;
+    if ("time" in part) return timestamp(part.time);
+    if (!("task" in part)) return jsonText("key" in part ? part.key : part.type);
+    return part.task.type === type ? jsonText(part.task.id) : `${part.task.type}=${part.task.id}`;
+  });
+  return parts.length === 0 ? [] : [parts.join("")];
+}
+
 function rewindRow({ at, id, from, messages, stepCount }: TaskRewind): string[] {
   const parts = [
     `to ${from.kind} ${jsonText(from.name)}${from.occurrence > 1 ? ` #${from.occurrence}` : ""} at ${timestamp(at)}`,
@@ -121,6 +133,6 @@ export function errorLines({ name, message, stack = "", code, cause, errors = []
   ];
 }
 
-function timestamp(unixMs: number): string {
+export function timestamp(unixMs: number): string {
   return new Date(unixMs).toJSON() ?? String(unixMs);
 }

@@ -11,7 +11,7 @@ import type { Terminal } from "../terminal.ts";
 import { explainEmptySelection } from "./empty-selection.ts";
 import { setHelp } from "./help.ts";
 import { ScanReport } from "./scan-report.ts";
-import { postponedText, waitsText } from "./task-details.ts";
+import { postponedText, timestamp, waitsText } from "./task-details.ts";
 import { addFilter, givenFilterFlags, isSearch, type Selection, STATES, selectionOf } from "./task-filter.ts";
 import { labelsText } from "./task-labels.ts";
 import { escapeText, statesOption, tabSeparated } from "./work-arguments.ts";
@@ -24,7 +24,7 @@ export function addList(task: Command, terminal: Terminal): void {
     "List task types with their counts of blocked, waiting, running and failed tasks. With a type, list its tasks: " +
       "ID, state, attempts, and the failure reason or what a suspended task waits for. With only a filter, list " +
       "the matching tasks of all types, each after its type. Table and JSON output " +
-      "add the stages, keys and labels, the runnable tasks, and the ages of the oldest ready and runnable tasks.",
+      "add the stages, keys, labels and times, the runnable tasks, and the ages of the oldest ready and runnable tasks.",
     [
       "quorate task list -w table",
       "quorate task list resize --state failed",
@@ -179,12 +179,13 @@ function tasksOutput(type: string | undefined, tasks: readonly TaskSummary[], wi
     plain: () => tabSeparated([...(withHeaders ? [headers] : []), ...tasks.map(cells)]),
     table: () =>
       table(
-        [...headers, "STAGE", ...(hasKeys ? ["KEY"] : []), ...(hasLabels ? ["LABELS"] : [])],
+        [...headers, "STAGE", ...(hasKeys ? ["KEY"] : []), ...(hasLabels ? ["LABELS"] : []), "SUBMITTED", "FINISHED"],
         tasks.map((task) => [
           ...cells(task),
           task.stage,
           ...(hasKeys ? [escapeText(task.key ?? "")] : []),
           ...(hasLabels ? [labelsText(task.labels)] : []),
+          ...[task.submittedAt, task.finishedAt].map((at) => (at === undefined ? "" : timestamp(at))),
         ]),
       ),
     json: () =>

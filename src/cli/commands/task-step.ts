@@ -2,7 +2,7 @@
 
 import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { StepKind, TaskHandle } from "../../core.ts";
+import type { StepKind, TaskHandle, Tasks } from "../../core.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { readable } from "../../work/display.ts";
 import { addClientOptions } from "../client-options.ts";
@@ -24,7 +24,6 @@ export interface StepChoice {
 
 interface StepFlags extends StepChoice {
   readonly step?: string;
-  readonly encryptionKeysFile?: string;
 }
 
 export function addStepChoice(command: Command, occurrenceDefault = "the only one"): Command {
@@ -38,12 +37,29 @@ export function addStepChoice(command: Command, occurrenceDefault = "the only on
     .addOption(new Option("--kind <kind>", "the step's kind, if several kinds share its name").choices(kinds));
 }
 
+export function addKeysFile(command: Command, subject: string): Command {
+  return command.option(
+    "--encryption-keys-file <file>",
+    `JSON array of { id, secret }, to decrypt ${subject} (default: the JSON in QUORATE_ENCRYPTION_KEYS)`,
+  );
+}
+
+/** Reads the keys of `addKeysFile`, and returns a function that applies them to a client's tasks. */
+export async function decryptingTasks(
+  terminal: Terminal,
+  command: Command,
+): Promise<(q: { readonly tasks: Tasks }) => Tasks> {
+  const { encryptionKeysFile: file } = command.opts<{ readonly encryptionKeysFile?: string }>();
+  const keys = (await import("../ui/encryption-keys.ts")).readEncryptionKeys(file, terminal);
+  const codec =
+    keys && (await import("../../integrations/encryption/index.ts")).encrypted({ keys, allowPlaintext: true });
+  // Under a name that no type has, the keys decrypt, but never change the type's encryption mark.
+  return ({ tasks }) => tasks.withCodecs(() => new Map(codec && [["", codec]]));
+}
+
 export function addStep(task: Command, terminal: Terminal): void {
   const command = addTargets(task.command("step").summary("print the whole result of a workflow's step"));
-  addStepChoice(command).option(
-    "--encryption-keys-file <file>",
-    "JSON array of { id, secret }, to decrypt results (default: the JSON in QUORATE_ENCRYPTION_KEYS)",
-  );
+  addKeysFile(addStepChoice(command), "results");
   addFilter(command, STATES, statesOption("only tasks in this state", STATES));
   setHelp(
     command,
@@ -54,14 +70,10 @@ export function addStep(task: Command, terminal: Terminal): void {
     const { step: name, occurrence, kind } = flags;
     if (name === undefined) throw usageError("give the step's name with --step");
     const selector = { name, ...withoutUndefined({ occurrence, kind }) };
-    const keys = (await import("../ui/encryption-keys.ts")).readEncryptionKeys(flags.encryptionKeysFile, terminal);
-    const codec =
-      keys && (await import("../../integrations/encryption/index.ts")).encrypted({ keys, allowPlaintext: true });
+    const tasksOf = await decryptingTasks(terminal, command);
     const targets = await targetsOf(terminal, command, id, selectionOf(command), "--step");
     await withTaskAdvice(terminal, command, (context) => {
-      // Under a name that no type has, the keys decrypt, but never change the type's encryption mark.
-      const tasks = context.q.tasks.withCodecs(() => new Map(codec && [["", codec]])).type(type);
-      return forEachTask(context, tasks, targets, {
+      return forEachTask(context, tasksOf(context.q).type(type), targets, {
         headers: ["STATE", "RESULT"],
         run: (handle) => stepLine(handle, selector),
       });

@@ -1,7 +1,7 @@
 /** Implements the `quorate task` subcommands, which submit, inspect and manage background tasks. */
 
 import { type Command, Option } from "commander";
-import type { SubmitOptions, TaskDetails, TaskHandle, TaskHolder, TaskStatus, TaskTimeline } from "../../core.ts";
+import type { SubmitOptions, TaskDetails, TaskHandle, TaskHolder, TaskStatus } from "../../core.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { readable, withoutUnreadable } from "../../work/display.ts";
@@ -21,18 +21,20 @@ import { setHelp } from "./help.ts";
 import { addPauseAndResume } from "./queue-pause.ts";
 import { withTaskAdvice } from "./task-advice.ts";
 import { addTaskChanges } from "./task-changes.ts";
-import { detailRows, keyRows, labelRows, postponedText, waitsText, workerRows } from "./task-details.ts";
+import { detailRows, holdText, keyRows, labelRows, postponedText, waitsText, workerRows } from "./task-details.ts";
 import { addErase } from "./task-erase.ts";
 import { groupRows, groupText } from "./task-groups.ts";
 import { labelOption } from "./task-labels.ts";
 import { addLimits } from "./task-limits.ts";
 import { submitLines } from "./task-lines.ts";
 import { addCount, addList } from "./task-list.ts";
+import { addLogs } from "./task-logs.ts";
 import { addPauseKey } from "./task-pause-key.ts";
 import { addRewind, addWake } from "./task-rewind.ts";
 import { addSend } from "./task-send.ts";
 import { addSettings } from "./task-settings.ts";
 import { addStep } from "./task-step.ts";
+import { addStepDurations } from "./task-step-durations.ts";
 import {
   addDebounceOptions,
   addUniqueOptions,
@@ -63,7 +65,9 @@ export function addTask(program: Command, terminal: Terminal): void {
   addResult(task, terminal);
   addList(task, terminal);
   addCount(task, terminal);
+  addLogs(task, terminal);
   addStep(task, terminal);
+  addStepDurations(task, terminal);
   addSend(task, terminal);
   addTaskChanges(task, terminal);
   addErase(task, terminal);
@@ -247,7 +251,7 @@ function addStatus(task: Command, terminal: Terminal): void {
   setHelp(
     command,
     "Print a task's state (blocked, waiting, running, done, failed or cancelled), " +
-      "its attempts, what it waits for, its progress, result or error, and the counts of its groups. " +
+      "its attempts, what it waits for or what holds it, its progress, result or error, and the counts of its groups. " +
       "Table and JSON output add its stage, key and labels, and the worker and start time of a running task.",
     ["quorate task status resize 17", "quorate task status resize 17 --details"],
   );
@@ -258,20 +262,20 @@ function addStatus(task: Command, terminal: Terminal): void {
         return print(detailsOutput(command, type, id, withoutUnreadable(await handle.status({ details }))));
       const status = withoutUnreadable(await handle.status());
       const showsWorker = status.state === "running" && format !== "plain";
-      const worker = showsWorker ? (await handle.status({ details: true })).worker : undefined;
-      print(statusOutput(type, id, { ...status, ...(await readGroupStatuses(handle)) }, worker));
+      const mayBeHeld = status.state === "waiting" || status.state === "blocked";
+      const more = showsWorker || mayBeHeld ? await handle.status({ details: true }) : undefined;
+      const { worker, heldBy }: Partial<TaskDetails<unknown>> = more?.stage === status.stage ? more : {};
+      const groups = await readGroupStatuses(handle);
+      print(statusOutput(type, id, { ...status, ...(heldBy && { heldBy }), ...groups }, worker));
     }),
   );
 }
 
-function statusOutput(
-  type: string,
-  id: string,
-  status: TaskStatus<unknown> & Pick<TaskTimeline, "groups">,
-  worker?: TaskHolder,
-): Output {
+type Status = TaskStatus<unknown> & Pick<TaskDetails<unknown>, "groups" | "heldBy">;
+
+function statusOutput(type: string, id: string, status: Status, worker?: TaskHolder): Output {
   const attempts = "attempts" in status ? String(status.attempts) : "";
-  const row = [status.state, attempts, escapeText(detailOf(status))];
+  const row = [status.state, attempts, escapeText(detailOf(type, status))];
   // They get a column of their own, because that of a done task's result is JSON.
   const groups = status.groups === undefined ? [] : [["groups", status.groups.map(groupText).join("; ")] as const];
   const added = [
@@ -297,7 +301,7 @@ function statusOutput(
 }
 
 function detailsOutput(command: Command, type: string, id: string, details: TaskDetails<unknown>): Output {
-  const summary = escapeText(detailOf(details));
+  const summary = escapeText(detailOf(type, details));
   const rows = [
     ["state", details.state],
     ...("attempts" in details ? [["attempts", String(details.attempts)]] : []),
@@ -316,17 +320,18 @@ function detailsOutput(command: Command, type: string, id: string, details: Task
   };
 }
 
-function detailOf(status: TaskStatus<unknown>): string {
+function detailOf(type: string, status: Status): string {
+  const held = holdText(type, status);
   switch (status.state) {
     case "blocked":
-      return [`by ${status.by}`, ...postponedText(status.postponed)].join("; ");
+      return [`by ${status.by}`, ...held, ...postponedText(status.postponed)].join("; ");
     case "waiting":
     case "running": {
       const { progress, reason } = status;
       const last = reason === undefined ? [] : [`last attempt: ${reason}`];
       const waits =
         status.state === "waiting" ? [...postponedText(status.postponed), ...waitsText(status.waitingFor)] : [];
-      return [...waits, ...(progress === null ? [] : [progressText(readable(progress))]), ...last].join("; ");
+      return [...waits, ...(progress === null ? [] : [progressText(readable(progress))]), ...last, ...held].join("; ");
     }
     case "done":
       return status.resultError ?? jsonText(status.result);

@@ -44,6 +44,7 @@ export function addWorker(program: Command, terminal: Terminal): void {
       wholeNumber(0, 65_535),
     )
     .option("--metrics-host <address>", "address for --metrics-port; use 0.0.0.0 in a container (default: 127.0.0.1)")
+    .option("--step-durations", "with --metrics-port: add a histogram of the steps, labelled with their names")
     .option(
       "--api-port <port>",
       "serve the HTTP task API that the module's quorateWorker.api configures; 0 picks a free port (default: no port)",
@@ -65,6 +66,8 @@ export function addWorker(program: Command, terminal: Terminal): void {
       // With an empty host, Node would listen on all interfaces.
       if (host === "") throw usageError(`--${name}-host is empty: give an address, such as 127.0.0.1 or 0.0.0.0`);
     }
+    if (flags.stepDurations === true && flags.metricsPort === undefined)
+      throw usageError("--step-durations needs --metrics-port");
     using interrupt = new Interrupt();
     throw new ExitWith(await new WorkerService(terminal, file, flags, interrupt.signal).run(command));
   });

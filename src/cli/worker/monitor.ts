@@ -2,16 +2,16 @@
 import { createServer } from "node:http";
 import type { Quorate } from "../../client/api/quorate.ts";
 import type { Address } from "../../environment.ts";
-import { createMonitor } from "../../integrations/monitoring/monitor.ts";
+import { createMonitor, type MonitorOptions } from "../../integrations/monitoring/monitor.ts";
 import { bind } from "../../shared/node/bind.ts";
 import { oneLine, usageError } from "../failure.ts";
 
 export async function serveMonitor(
   q: Quorate,
   address: Address,
-  isReady: () => boolean,
+  options: MonitorOptions,
 ): Promise<Disposable & { readonly url: string }> {
-  const server = createServer(createMonitor(q, { isReady }));
+  const server = createServer(createMonitor(q, options));
   const { host, port } = await bind(server, address).catch((error: unknown) => {
     throw usageError(`cannot serve metrics (${oneLine(error)}): choose another --metrics-host or --metrics-port`);
   });

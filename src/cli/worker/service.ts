@@ -31,6 +31,7 @@ export interface WorkerFlags {
   readonly schedules?: boolean;
   readonly metricsPort?: number;
   readonly metricsHost?: string;
+  readonly stepDurations?: boolean;
   readonly apiPort?: number;
   readonly apiHost?: string;
   readonly logFormat?: "json" | "console";
@@ -92,7 +93,8 @@ export class WorkerService {
     const log = this.#log;
     logOf(q.store.clock).attach(log.logger);
     const { metricsPort: port, metricsHost: host = "127.0.0.1", concurrency, totalConcurrency } = this.#flags;
-    using monitor = port === undefined ? null : await serveMonitor(q, { host, port }, () => this.#isReady);
+    const monitoring = { isReady: () => this.#isReady, stepDurations: this.#flags.stepDurations === true };
+    using monitor = port === undefined ? null : await serveMonitor(q, { host, port }, monitoring);
     if (monitor !== null) log.status({ url: monitor.url }, `serving /metrics, /livez and /readyz at ${monitor.url}`);
     const creating = typeof module === "function" ? module(q) : module;
     const handlers = await this.#starting(creating, `the default export of ${this.#file} to return its handlers`);

@@ -23,6 +23,9 @@ export function setMonitorSink(sink: TimingSink | undefined): void {
   monitorSink = sink;
 }
 
+/** `quorate/monitoring` sets `record` if it is asked for the durations of steps. */
+export const stepDurations: { record?: (type: string, step: string, ms: number) => void } = {};
+
 /** Returns the same object for as long as durations go to the same place, or undefined if they go nowhere. */
 export function timingTarget(): object | undefined {
   return registry().metrics ?? monitorSink;

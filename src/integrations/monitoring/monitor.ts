@@ -3,16 +3,19 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Store } from "../../client/connection/store.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
 import { errorType } from "../../client/telemetry/attributes.ts";
-import { setMonitorSink } from "../../client/telemetry/meter.ts";
+import { setMonitorSink, stepDurations } from "../../client/telemetry/meter.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { exposition, timingSink } from "./exposition.ts";
+import { recordStepDuration } from "./step-durations.ts";
 
 /** Options of `createMonitor`. */
 export interface MonitorOptions {
   /** `/readyz` fails while this returns false, for example during startup or a drain. */
   readonly isReady?: () => boolean | Promise<boolean>;
+  /** Adds `quorate_step_duration_seconds` for this process. Off by default, because step names can hold personal data. */
+  readonly stepDurations?: boolean;
 }
 
 /** A request handler for `node:http`, or a middleware for Express. */
@@ -25,7 +28,7 @@ export interface Monitor {
 
 type Reply = readonly [status: number, body: string];
 
-const MONITOR: Spec<MonitorOptions> = { isReady: is.callback };
+const MONITOR: Spec<MonitorOptions> = { isReady: is.callback, stepDurations: is.boolean };
 const PROBE_TIMEOUT_MS = 2_000;
 const OK: Reply = [200, "ok\n"];
 
@@ -39,9 +42,10 @@ const OK: Reply = [200, "ok\n"];
  */
 export function createMonitor(client: { readonly store: Store }, options: MonitorOptions = {}): Monitor {
   is.objectWith("a client from await start() or connect()", "store")(client, "createMonitor", "client");
-  const { isReady = () => true } = checkOptions("createMonitor", options, MONITOR);
+  const { isReady = () => true, stepDurations: timesSteps } = checkOptions("createMonitor", options, MONITOR);
   const { store } = client;
   setMonitorSink(timingSink);
+  if (timesSteps === true) stepDurations.record = recordStepDuration;
   const metrics = coalesced(() => exposition(store));
   const checkStore = coalesced(() => probe(store));
   const routes = new Map<string, () => Promise<Reply>>([

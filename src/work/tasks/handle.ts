@@ -10,6 +10,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import { resultNotStored } from "../../shared/arguments/result.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { KeyValue } from "../../shared/wire/kv.ts";
+import { readHold } from "../operations/views/hold.ts";
 import { completeCancellations } from "./admin/changes/cancel.ts";
 import { REMOVE, removeTask, type TaskRemoveOptions } from "./admin/changes/remove.ts";
 import { type RescheduleOptions, rescheduleTask } from "./admin/changes/reschedule.ts";
@@ -104,7 +105,7 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
   }
 
   /**
-   * Returns the task's status with its input, timestamps, errors, dependencies and steps.
+   * Returns the task's status with its input, timestamps, errors, dependencies and steps, and what holds it.
    * @throws QuorateError `TASK_UNKNOWN`
    */
   // `Input` keeps handles with different input types assignable to each other.
@@ -123,7 +124,9 @@ export class TaskHandle<Out, In = unknown, Messages extends TaskMessages = TaskM
       if (!details) return status as TaskStatus<Out>;
       using ctx = new OperationContext(this.#typeContext.store.clock, call);
       const detailed = await addDetails(this.#typeContext, this.id, status as TaskStatus<Out>, record, ctx);
-      if ((await this.#read(call)).kv.modRevision === kv.modRevision) return detailed;
+      const heldBy = await readHold(this.#typeContext, this.id, status, record, ctx);
+      if ((await this.#read(call)).kv.modRevision === kv.modRevision)
+        return Object.assign(detailed, heldBy && { heldBy });
     }
   }
 

@@ -113,6 +113,7 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("removeFailedTasks", { ...NOW, type }, /^1$/);
     await check("submitTask", { type, id: "later", input: "1", delayMs: 3_600_000 }, /"duplicate":false/);
     await check("runTaskNow", { ...WAITING, type, id: "later" }, /^null$/);
+    await check("getStepDurations", { type }, /"note":"Sample/);
     await check("getTaskLog", { type, id: "later" }, /"lines":\[\]/);
     const later = { type, id: "later" };
     const step = { type, id: "order-4100", kind: "step", name: "pay", occurrence: 1 };

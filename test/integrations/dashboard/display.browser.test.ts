@@ -125,7 +125,7 @@ for (const [store, start, skip] of [
       await visit("tasks?type=sync&id=held", () => page.getByText("Paused", { exact: true }).waitFor());
       await sync.setLimits("acme ", { pausedUntil: null });
       await task.result();
-      await page.getByText("Key resumes").waitFor({ state: "detached" });
+      await page.getByText("Held because").waitFor({ state: "detached" });
     });
 
     it("finds a customer's tasks of all types by a label, and those of one type", async () => {

@@ -9,7 +9,13 @@ import {
   type TaskWait,
 } from "../../../index.ts";
 import { withoutUnreadable } from "../../../work/display.ts";
-import { type Explanation, explainTask, tasksToShow } from "../../../work/operations.ts";
+import {
+  type Explanation,
+  explainTask,
+  holdSentence,
+  type SentencePart,
+  tasksToShow,
+} from "../../../work/operations.ts";
 import { AS_BUTTONS } from "../advice.ts";
 import { type Context, type Query, query } from "../route.ts";
 import { type Payload, previewJson } from "./payload.ts";
@@ -24,6 +30,8 @@ export interface TaskView
   readonly reason?: string;
   readonly resultError?: string;
   readonly by?: "dependencies" | "limits";
+  /** Words `heldBy`. */
+  readonly hold: readonly SentencePart[];
   readonly input: Payload | null;
   readonly result: Payload | null;
   readonly progress: Payload | null;
@@ -60,6 +68,7 @@ export const getTask: Query<TaskReference & StepFilter, TaskView> = query(
       ...details,
       ...(await explainTask(task, details, context, AS_BUTTONS)),
       ...timelineView(details, task),
+      hold: holdSentence(task.type, details),
       input: previewJson(details.input),
       result: "result" in details ? previewJson(details.result) : null,
       progress: "progress" in details ? previewJson(details.progress ?? undefined) : null,

@@ -16,7 +16,7 @@ import { type Repairable, repairsOf } from "./repairs.ts";
 import { type StepAttempts, stepAttempts } from "./step-attempts.ts";
 
 interface KeyPause {
-  /** Set if the task is blocked by its key, and that key is paused. In Unix milliseconds. */
+  /** Set if a listed task is blocked by its key, and that key is paused. In Unix milliseconds. */
   readonly pausedUntil?: number;
 }
 
@@ -40,7 +40,6 @@ export async function explainTask(
   return {
     asOf: await revisionOfType(task.type, operator),
     ...(await stepAttempts(task, waits, operator)),
-    ...(await keyPause({ ...task, ...details }, operator)),
     ...(await repairsOf({ ...task, state: details.state }, operator, say)),
   };
 }

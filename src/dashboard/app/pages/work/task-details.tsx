@@ -24,11 +24,12 @@ import { ErrorChain } from "./error-chain.tsx";
 import { PayloadView, Reason } from "./parts.tsx";
 import { DependencyGraph } from "./task-graph.tsx";
 import { TaskGroups } from "./task-groups.tsx";
+import { HoldSentence } from "./task-hold.tsx";
 import { LabelLinks } from "./task-labels.tsx";
 import { TaskLog } from "./task-log.tsx";
 import { MessageForm, PendingMessages, RejectionNotice } from "./task-messages.tsx";
 import { TaskOutputs } from "./task-outputs.tsx";
-import { asShown, isFinished, PauseEnd, StateBadge, stageLabel, TaskActions, WorkerLink } from "./task-state.tsx";
+import { asShown, isFinished, StateBadge, stageLabel, TaskActions, WorkerLink } from "./task-state.tsx";
 import { Timeline } from "./task-timeline.tsx";
 import { attemptsOf, TaskLink, Waits } from "./task-waits.tsx";
 
@@ -135,9 +136,12 @@ function Summary({ type, task }: { type: string; task: TaskView }): ReactNode {
       <Facts
         items={[
           ["State", <StateBadge key="state" state={task.state} />],
-          ["Stage", task.pausedUntil === undefined ? stageLabel(task.stage) : "Paused"],
+          [
+            "Stage",
+            task.stage === "blockedByKey" && task.heldBy?.cause === "pause" ? "Paused" : stageLabel(task.stage),
+          ],
+          ["Held because", task.heldBy && <HoldSentence type={type} parts={task.hold} />],
           ["Key", task.key && <a href={href("tasks", { type, key: task.key })}>{formatName(task.key)}</a>],
-          ["Key resumes", task.pausedUntil && <PauseEnd ms={task.pausedUntil} />],
           ["Labels", task.labels && <LabelLinks labels={task.labels} />],
           ["Worker", task.worker && <WorkerLink worker={task.worker} />],
           ["Started", task.worker?.startedAt && <Time ms={task.worker.startedAt} />],
@@ -170,9 +174,9 @@ function Summary({ type, task }: { type: string; task: TaskView }): ReactNode {
   );
 }
 
-function waitingFor({ stage, by, waitingFor: waits, pausedUntil }: TaskView): ReactNode {
-  if (pausedUntil !== undefined) return "the end of its key's pause";
+function waitingFor({ stage, by, waitingFor: waits, heldBy }: TaskView): ReactNode {
   if (waits !== undefined) return <Waits waits={waits} />;
+  if (heldBy !== undefined && heldBy.cause !== "noWorker") return undefined;
   if (stage === "ready") return "a worker";
   return by === "limits" ? "per-key limits" : by;
 }

@@ -25,6 +25,7 @@ import { FailedTaskActions } from "./failed-tasks.tsx";
 import { KeyPauseNotice } from "./key-pause.tsx";
 import { OutageNotice } from "./outages.tsx";
 import { Count, NameTable, NoWorkerNotice, PauseAction, StatusBadge, WorkerCount } from "./parts.tsx";
+import { StepDurationsPage } from "./step-durations.tsx";
 import { TaskDetails } from "./task-details.tsx";
 import { FoundTasks, TaskFinder } from "./task-finder.tsx";
 import { TaskKeysPage } from "./task-keys.tsx";
@@ -40,6 +41,7 @@ export function TasksPage(): ReactNode {
   if (view === "submit") return <SubmitPage key={type} type={type} />;
   if (type === undefined) return <TypeList />;
   if (view === "keys") return <TaskKeysPage key={type} type={type} />;
+  if (view === "steps") return <StepDurationsPage key={type} type={type} />;
   if (view === "settings") return <TaskSettingsPage key={type} type={type} />;
   if (id === undefined) return <TaskList key={type} type={type} />;
   return <TaskDetails key={JSON.stringify([type, id])} type={type} id={id} />;
@@ -170,6 +172,9 @@ function TaskList({ type }: { type: string }): ReactNode {
             {summary.counts.failed > 0 && <FailedTaskActions type={type} />}
             <button type="button" onClick={() => navigate("tasks", { type, view: "keys" })}>
               Limits by key
+            </button>
+            <button type="button" onClick={() => navigate("tasks", { type, view: "steps" })}>
+              Step durations
             </button>
             <button type="button" onClick={() => navigate("tasks", { type, view: "settings" })}>
               Settings

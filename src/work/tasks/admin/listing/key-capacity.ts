@@ -68,11 +68,10 @@ export async function readKeyCapacities(
     if (pausedUntil !== undefined || isUnread) return 0;
     const [taken, window] = [slots.get(limitKey) ?? [], windows.get(limitKey)?.[0]];
     if (defaults === null) return taken.length === 0 && window === undefined ? 1 : 0;
-    // A task that was admitted in an earlier window, and has not started, takes its capacity from this one.
-    const openedAt = window?.createRevision ?? Number.POSITIVE_INFINITY;
-    const carriedOver = taken.filter((slot) => decodeSlot(slot) !== null && slot.modRevision < openedAt).length;
     const inWindow =
-      rate === undefined ? Number.POSITIVE_INFINITY : rate.limit - Number(window?.value ?? 0) - carriedOver;
+      rate === undefined
+        ? Number.POSITIVE_INFINITY
+        : rate.limit - Number(window?.value ?? 0) - carriedOver(taken, window);
     return Math.max(0, Math.min(concurrency - taken.length, inWindow)) || 0;
   };
   const lists = [found.markers, ...found.due, found.overrides, found.slots, found.windows];
@@ -89,13 +88,20 @@ export async function readKeyCapacities(
   };
 }
 
+/** Counts the tasks that were admitted in an earlier window and have not started. They take their capacity from this one. */
+export function carriedOver(slots: readonly KeyValue[], window: KeyValue | undefined): number {
+  const openedAt = window?.createRevision ?? Number.POSITIVE_INFINITY;
+  return slots.filter((slot) => decodeSlot(slot) !== null && slot.modRevision < openedAt).length;
+}
+
 /** Whether a list may have been cut off before the end of the keys under `prefix`. */
 function isBeyond(kvs: readonly KeyValue[], prefix: ByteString): boolean {
   const last = kvs[MAX_LISTED - 1]?.key;
   return last !== undefined && (last < prefix || last.startsWith(prefix));
 }
 
-function defaultsOf({ settings, perKey = {} }: TaskTypeContext): KeyLimits | null {
+/** Returns the limits of a key without an override, or null if they are unknown. */
+export function defaultsOf({ settings, perKey = {} }: TaskTypeContext): KeyLimits | null {
   const stored = decodeSettings(settings.record?.value);
   if (stored === null) return (perKey.concurrency ?? perKey.rate ?? perKey.fair) === undefined ? null : perKey;
   const { "perKey.concurrency": concurrency, "perKey.rate.limit": limit, "perKey.rate.windowMs": windowMs } = stored;

@@ -118,7 +118,7 @@ function noticeSource({ allNotices: prefix }: TaskKeys): Source {
  * Finds the task of a claim. The claim's key has the partition and message ID but not the priority, so every priority
  * is read.
  */
-async function taskOfClaim(
+export async function taskOfClaim(
   typeContext: TaskTypeContext,
   { key }: KeyValue,
   nextRead: NextRead,

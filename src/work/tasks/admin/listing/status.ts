@@ -64,6 +64,25 @@ export interface TaskHolder extends Pick<WorkerInfo, "session" | "host" | "pid">
   readonly startedAt?: number;
 }
 
+/** What keeps a task from starting. */
+export interface TaskHold {
+  /** `noWorker` also covers workers that are all paused or unavailable, but not busy ones. */
+  readonly cause: "pause" | "concurrency" | "rate" | "dependencies" | "noWorker";
+  /** Whether a pause or a limit is that of the task's key, or of its whole type. */
+  readonly scope?: "key" | "type";
+  /** The concurrency, or the number of starts in `windowMs`. */
+  readonly limit?: number;
+  readonly windowMs?: number;
+  /** When the pause or the rate window ends, in Unix milliseconds, if that is known. That of a window is an estimate. */
+  readonly until?: number;
+  /** Up to three of the tasks ahead: the holders of slots and the front of the key's backlog, or unfinished dependencies. */
+  readonly tasks: readonly TaskReference[];
+  /** The number of tasks ahead, including `tasks`. */
+  readonly ahead: number;
+  /** Set if counting has stopped: at 1,000 tasks of a key, or after 64 dependencies. */
+  readonly isLowerBound?: true;
+}
+
 /** A task's status with its history. Times are Unix milliseconds by the clock of the client that recorded them. */
 export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
   TaskTimeline & {
@@ -77,6 +96,8 @@ export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
     readonly finishedAt?: number;
     /** Set while the task is running. */
     readonly worker?: TaskHolder;
+    /** Absent unless a pause, a limit, a dependency or the lack of a worker holds the task. */
+    readonly heldBy?: TaskHold;
     /**
      * Failed attempts, oldest first. A crashed one has the code `ATTEMPT_LOST`. Each error has its stack and causes,
      * truncated to 8 KiB. Beyond 48 KiB in total, the first and the latest remain.

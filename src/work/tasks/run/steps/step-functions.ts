@@ -4,6 +4,7 @@ import { type HandlerContext, runAsStep } from "../../../../client/context/guess
 import { type GuessedCaller, guessCaller, type StepScope } from "../../../../client/context/guesses/step-scope.ts";
 import { inHandlerTime } from "../../../../client/context/handler-time.ts";
 import { ON_NOT_READY, snoozeDelayOf } from "../../../../client/context/snooze.ts";
+import { stepDurations } from "../../../../client/telemetry/meter.ts";
 import type { StepTracer } from "../../../../client/telemetry/step-tracer.ts";
 import type { QuorateError } from "../../../../errors.ts";
 import { CLASSES } from "../../../../shared/arguments/classes.ts";
@@ -149,7 +150,9 @@ export class StepFunctions {
       outcome = { thrown };
     }
     if (refusal !== undefined && notCommitted === null) outcome = { thrown: refusal };
-    this.longestMs = Math.max(this.longestMs, clock.now() - startedAt);
+    const elapsedMs = clock.now() - startedAt;
+    this.longestMs = Math.max(this.longestMs, elapsedMs);
+    stepDurations.record?.(typeContext.type, step.name, elapsedMs);
     this.running.delete(promise);
     this.#runningScopes.delete(scope);
     if (scope.state === "running") scope.state = "thrown" in outcome ? "failed" : "done";
