@@ -44,7 +44,7 @@ const USER_PACKAGES = [
   "undici8@npm:undici@8.14.1",
 ];
 /** Importing the library costs more with each file and byte. */
-const IMPORT_BUDGET = { files: 9, bytes: 2_800_000 };
+const IMPORT_BUDGET = { files: 9, bytes: 2_780_000 };
 const SPECIFIERS = [...entryBySpecifier.keys()];
 const node = process.execPath;
 const tsc = join(root, "node_modules/typescript/bin/tsc");
@@ -143,10 +143,10 @@ test("import and require() return the same module, whose export, class and funct
 
 test("requiring the library loads none of the built-in Node modules that are slow to load", () => {
   // console.log() loads node:net, so the list of loaded modules is read before anything is printed.
-  // The modules that Node itself has loaded at startup are left out.
+  // The modules that Node itself has loaded at startup are left out. node:os shows that the list is complete.
   app.write(
     "loaded.cjs",
-    'const { length } = process.moduleLoadList; require("quorate"); const text = process.moduleLoadList.slice(length).join(); console.log(text);',
+    'const { length } = process.moduleLoadList; require("quorate"); require("node:os"); const text = process.moduleLoadList.slice(length).join(); console.log(text);',
   );
   const loaded = app.run(node, ["loaded.cjs"]).split(",");
   const isLoaded = (name) => loaded.includes(`NativeModule ${name}`);

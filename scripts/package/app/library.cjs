@@ -6,7 +6,10 @@ const { Resolver } = process.getBuiltinModule("node:dns/promises");
 const { mkdtempSync } = process.getBuiltinModule("node:fs");
 
 module.exports = async function useLibrary({ quorate, core, codec, testing }) {
-  for (const [name, value] of Object.entries(core)) assert.equal(quorate[name], value, `one copy of ${name}`);
+  const onlyInCore = Object.keys(core).filter((name) => !(name in quorate));
+  assert.deepEqual(onlyInCore.sort(), ["CallFailure", "CompareResult", "CompareTarget", "SortOrder", "SortTarget"]);
+  for (const [name, value] of Object.entries(core).filter(([each]) => !onlyInCore.includes(each)))
+    assert.equal(quorate[name], value, `one copy of ${name}`);
   await useEmbeddedMember(quorate);
   await useStandaloneMember(quorate);
   const cluster = await testing.testCluster({ members: 1 });
