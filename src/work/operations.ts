@@ -16,7 +16,15 @@ export {
   writableType,
 } from "./operations/encryption.ts";
 export { WORK_CHECKS } from "./operations/incidents/checks.ts";
-export { causeOf, type Finding, GRACE_MS, type Remark, type Result } from "./operations/incidents/result.ts";
+export { type IncidentTasks, type ListedIncident, listIncidentTasks } from "./operations/incidents/incident-tasks.ts";
+export {
+  causeOf,
+  type Finding,
+  GRACE_MS,
+  type Remark,
+  type Result,
+  wholeSeconds,
+} from "./operations/incidents/result.ts";
 export { isKnownName, isKnownTaskKey } from "./operations/known-names.ts";
 export type { Operator } from "./operations/operator.ts";
 export {
@@ -41,7 +49,9 @@ export {
   type FailingStepRow,
   readActivity,
 } from "./operations/views/activity.ts";
+export { type Affected, affectedBy, type Ending } from "./operations/views/affected.ts";
 export { type QueueRow, queueRow, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
+export { countFiltered, type FilteredCounts } from "./operations/views/filtered-counts.ts";
 export { holdSentence, type SentencePart } from "./operations/views/hold-sentence.ts";
 export {
   readKeyBacklogs,
@@ -61,6 +71,7 @@ export {
   explainTask,
   explainTasks,
   hasMessage,
+  type Membership,
   readStep,
 } from "./operations/views/task.ts";
 export { readTotals, type Totals } from "./operations/views/totals.ts";

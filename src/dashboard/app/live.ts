@@ -7,7 +7,14 @@ import { isHeld, onHoldChange } from "./hold.ts";
 export interface Live<T> {
   /** The last result. It is kept while later requests fail. */
   readonly data?: T | undefined;
+  /** When `data` arrived, in Unix milliseconds. */
+  readonly receivedAt?: number | undefined;
   readonly error?: ApiError | undefined;
+}
+
+/** The data if the last request has succeeded. Use it for what is shown outside `Loaded`, which states the age of older data. */
+export function current<T>({ data, error }: Live<T>): T | undefined {
+  return error === undefined ? data : undefined;
 }
 
 export function useLive<Name extends QueryName>(
@@ -50,22 +57,22 @@ export function usePolled<T>(name: string, input: unknown, intervalMs: number): 
   useEffect(() => {
     let timer: number | undefined;
     let quickPolls = 0;
-    let current: AbortController | undefined;
+    let inFlight: AbortController | undefined;
     let isAwaited = true;
     let withheld: Live<T> | undefined;
     const show = (result: Live<T>): void => {
       withheld = undefined;
       isAwaited = result.error !== undefined;
-      setState((last) => ({ key, data: last.key === key ? last.data : undefined, ...result }));
+      setState((last) => ({ ...(last.key === key && last), key, error: undefined, ...result }));
     };
     const stop = (): void => {
       window.clearTimeout(timer);
-      current?.abort();
+      inFlight?.abort();
     };
     const poll = (): void => {
       stop();
-      current = new AbortController();
-      const { signal } = current;
+      inFlight = new AbortController();
+      const { signal } = inFlight;
       const settle = (result: Live<T>): void => {
         if (signal.aborted) return;
         setFailing(poll, result.error?.status === 503);
@@ -75,7 +82,7 @@ export function usePolled<T>(name: string, input: unknown, intervalMs: number): 
         if (!document.hidden) timer = window.setTimeout(poll, isQuick ? Math.min(intervalMs, QUICK_MS) : intervalMs);
       };
       request<T>(name, input, signal).then(
-        (data) => settle({ data }),
+        (data) => settle({ data, receivedAt: Date.now() }),
         (error: ApiError) => settle(error.isDisconnected ? { error } : { error, data: undefined }),
       );
     };

@@ -3,7 +3,8 @@ import { messageOf, request } from "./api.ts";
 import { Notice } from "./components/index.ts";
 import { Brand } from "./icons.tsx";
 
-export function Login(): ReactNode {
+/** @param outage why no login can succeed now */
+export function Login({ outage }: { outage: string | undefined }): ReactNode {
   const [error, setError] = useState<string>();
   const [isBusy, setBusy] = useState(false);
   const logIn = (form: HTMLFormElement): void => {
@@ -29,7 +30,7 @@ export function Login(): ReactNode {
         <Brand />
         <h1>Log in</h1>
         <span className="muted">Use a cluster account. The dashboard acts with its permissions.</span>
-        {error && <Notice tone="bad">{error}</Notice>}
+        {(outage ?? error) && <Notice tone="bad">{outage ?? error}</Notice>}
         <label>
           Username
           <input name="name" autoComplete="username" required autoFocus />

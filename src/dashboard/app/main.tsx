@@ -18,7 +18,8 @@ function App(): ReactNode {
     events.addEventListener("unauthenticated", expire);
     return () => events.removeEventListener("unauthenticated", expire);
   }, []);
-  return expired || session.data?.loginRequired ? <Login /> : <Shell session={session} />;
+  const outage = session.error?.code === "LOGIN_UNAVAILABLE" ? session.error.message : undefined;
+  return expired || outage || session.data?.loginRequired ? <Login outage={outage} /> : <Shell session={session} />;
 }
 
 // The server has turned the token of `quorate ui` into a cookie, so keep it out of copied links.

@@ -8,6 +8,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import type { AccessToken } from "./access-token.ts";
 import { HttpError, type Incoming, jsonReply, type Reply, readJson } from "./http.ts";
 import { Identity, isUnauthenticated } from "./identity.ts";
+import { describeTimeout } from "./outage.ts";
 import type { Input, SessionInfo } from "./protocol.ts";
 import type { Context, Route } from "./route.ts";
 import * as routes from "./routes/index.ts";
@@ -90,8 +91,7 @@ export class Api {
     setMaxListeners(0, signal);
     let timeout: HttpError | undefined;
     const timer = setTimeout(() => {
-      const problem = `the store did not respond in ${timeoutMs / 1_000} s: check that it is reachable and has a quorum`;
-      timeout = new HttpError(503, "TIMEOUT", problem);
+      timeout = new HttpError(503, "TIMEOUT", describeTimeout(q, timeoutMs));
       controller.abort(timeout);
     }, timeoutMs);
     // Only a query is aborted when the browser disconnects. An action continues if the user closes the page.

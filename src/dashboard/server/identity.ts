@@ -1,6 +1,7 @@
 import { hasCode } from "../../errors.ts";
 import { connect, type Quorate, QuorateError, type RemoteStore, type Store } from "../../index.ts";
 import { HttpError } from "./http.ts";
+import { awaitsLeaderForLogin, describeTimeout, endpointsIn } from "./outage.ts";
 import type { Connection } from "./route.ts";
 import { type KeyRange, readWritableRanges } from "./write-permissions.ts";
 
@@ -89,16 +90,30 @@ export class Identity {
         return false;
       }
       // The store's own message would name the probe's key.
-      if (hasCode(error, "TIMEOUT", "NO_LEADER")) {
-        const problem = `the store did not respond in ${timeoutMs / 1_000} s: check that it is reachable and has a quorum`;
-        throw new HttpError(503, "TIMEOUT", problem + (await this.#describeOutage()));
-      }
+      if (hasCode(error, "TIMEOUT", "NO_LEADER"))
+        throw new HttpError(
+          503,
+          "TIMEOUT",
+          describeTimeout(await this.#client, timeoutMs) + (await this.#describeOutage()),
+        );
+      if (hasCode(error, "UNAVAILABLE")) throw this.#unavailable(error);
       // PERMISSION_DENIED means that the credentials were accepted, because the cluster checks permissions only for
       // authenticated users.
       if (!(error instanceof QuorateError && error.code === "PERMISSION_DENIED")) throw error;
     }
     this.#acceptedAt = performance.now();
     return true;
+  }
+
+  /** With the code `LOGIN_UNAVAILABLE`, the browser shows the login form. */
+  #unavailable(error: QuorateError): Error {
+    const endpoints = endpointsIn(error);
+    if (endpoints === undefined) return error;
+    if (!awaitsLeaderForLogin(error))
+      return new HttpError(503, "UNAVAILABLE", `no member can be reached: ${endpoints}`);
+    const hasForm = this.connection !== undefined && this.connection.options.user === undefined;
+    const problem = `the cluster has no leader, which a login needs: ${endpoints}`;
+    return new HttpError(503, hasForm ? "LOGIN_UNAVAILABLE" : "UNAVAILABLE", problem);
   }
 
   /** A login needs a quorum, so a visitor who has none can learn only from its error which members are down. */

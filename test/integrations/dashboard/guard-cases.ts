@@ -166,7 +166,24 @@ async function shownSaga(call: Call, type: string) {
   return { ...name, startedAt, repairs: audit.length };
 }
 
+const doneWithMember = (q: Quorate, type: string): Promise<void> => {
+  const members = q.tasks.type(`${type}-row`);
+  const add = (_input, running) => running.group("rows", members).add("all", () => [{ input: 1 }]);
+  return submit(q, type).then(() => runUntil(q, type, add, "done"));
+};
+
 export const CASES: Readonly<Record<string, GuardCase>> = {
+  "Cancel members of a done task that was replaced": {
+    route: "cancelDescendants",
+    arrange: doneWithMember,
+    interfere: (q, type) =>
+      task(q, type)
+        .remove()
+        .then(() => doneWithMember(q, type)),
+    show: shownTask,
+    hash: "tasks?type=$&id=1",
+    button: "Cancel members",
+  },
   "Retry, of a task that has failed again": {
     ...FAILED_TASK,
     route: "changeTask",

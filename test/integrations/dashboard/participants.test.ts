@@ -235,7 +235,7 @@ scenario("a lost quorum stays named while the members do not respond", async ({ 
   const named = await report();
   assert.match(named, /^The cluster has no leader.*lost its quorum: 1 of 3 members respond\nMember b .*\nMember c /);
   store.clusterStatus = silent;
-  assert.equal(await report(), named);
+  assert.equal(await report(), named.replaceAll(/$/gm, " (as last reported, 6s ago)"));
   store.clusterStatus = healthy;
   assert.equal(await report(), "");
   store.clusterStatus = silent;

@@ -4,6 +4,7 @@ import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { NonRetryableError, unavailable } from "../../../src/core.ts";
 import { checkOnce, sampleChecks } from "../../../src/dashboard/server/checks/sample.ts";
+import { getIncidentTasks } from "../../../src/dashboard/server/routes/related-tasks.ts";
 import { listStuckSagas } from "../../../src/dashboard/server/routes/transactions.ts";
 import { addClient, countKeysRead } from "../../jobs/program.ts";
 import { stuckSaga } from "./incident-data.ts";
@@ -12,6 +13,18 @@ const sentence = ({ subject, problem }) => `${subject} ${problem}`;
 const inputs = (count, options = {}) =>
   Array.from({ length: count }, (_, n) => ({ input: n, id: `c${n}`, ...options }));
 const incidentsIn = (checks) => checks.flatMap(({ findings }) => findings.filter(({ isIncident }) => isIncident));
+
+/** Follows the incident's link, and reads all pages of its list. */
+async function listedIn({ lists }, q) {
+  const [{ type, view: kind }] = Object.values(lists);
+  const ids = [];
+  for (let cursor; cursor !== null;) {
+    const page = await getIncidentTasks.run({ type, kind, cursor }, { q, call: {} });
+    ids.push(...page.tasks.map(({ id }) => id));
+    cursor = page.cursor;
+  }
+  return ids;
+}
 
 function scenario(title, run) {
   test(title, async (t) => {
@@ -47,11 +60,12 @@ const workflow = (step) => async (_, task) => {
 for (const [count, options] of [
   [1, {}],
   [20, {}],
+  [60, {}],
   [12, { key: "acme" }],
 ] as [number, { key?: string }][]) {
   scenario(
     `a bad deploy that postpones ${count} workflows is one steady incident`,
-    async ({ q, sleep, watch, staysClear }) => {
+    async ({ q, viewer, sleep, watch, staysClear }) => {
       const limits = options.key ? { perKey: { concurrency: 2 } } : {};
       const good = q.tasks.define("order", workflow("reserve"), limits);
       const first = good.start();
@@ -67,6 +81,7 @@ for (const [count, options] of [
       await watch(40_000);
       const later = (await watch(40_000)).map((found) => found.map((each) => [each.kind, each.count]));
       assert.deepEqual(later, Array(8).fill([["postponed", count]]));
+      assert.deepEqual(await listedIn(incident, viewer), handles.map(({ id }) => id).sort());
       await bad.drain();
       good.start();
       await Promise.all(handles.map((handle) => handle.result()));
@@ -117,6 +132,7 @@ for (const repair of ["retry", "remove"]) {
     const [[incident]] = await watch(5_000);
     assert.equal(sentence(incident), "Task type order has 1 failed cleanup, such as that of b/é");
     assert.match(incident.cause, /refund.*the bank is closed/);
+    assert.deepEqual(await listedIn(incident, q), ["b/é"]);
     isBroken = false;
     await handle[repair]();
     await sleep(1_000);

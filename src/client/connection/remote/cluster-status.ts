@@ -1,5 +1,6 @@
 /** Lists the members of a cluster with the status that each one reports. Needs no quorum and writes nothing. */
 import type { Clock } from "../../../environment.ts";
+import { MEMBER_STARTING } from "../../../shared/wire/etcd-errors.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { messageOf } from "../../context/error-message.ts";
 import type { OperationContext } from "../../context/operation-context.ts";
@@ -7,6 +8,7 @@ import type { Channel, Dialler } from "../channel.ts";
 import type { QuotaStatus } from "../store.ts";
 import { type Calls, metadataOf } from "./calls.ts";
 import type { Credentials } from "./credentials.ts";
+import type { Members } from "./members.ts";
 import { identify } from "./probe-cluster-ids.ts";
 
 /** What a member reports about itself. */
@@ -52,6 +54,7 @@ export interface ClusterStatus {
 
 interface StatusDependencies {
   readonly calls: Calls;
+  readonly members: Pick<Members, "state">;
   readonly credentials: Pick<Credentials, "token">;
   readonly clock: Clock;
   readonly diallers: readonly Dialler[];
@@ -83,21 +86,30 @@ export class ClusterStatusReader {
   }
 
   async read(ctx: OperationContext): Promise<ClusterStatus> {
-    const leaderless = this.#dependencies.credentials.token === null ? await ctx.race(this.#readLeaderless(ctx)) : null;
+    const { credentials, members } = this.#dependencies;
+    const isDisconnected = members.state.is === "connecting" && members.state.error !== null;
+    const leaderless = credentials.token === null || isDisconnected ? await ctx.race(this.#readLeaderless(ctx)) : null;
     if (leaderless !== null) return leaderless;
     const status = await readWithToken(this.#dependencies, ctx);
     this.#lastMembers = status.members;
     return status;
   }
 
-  /** A status needs a login, and a login needs a quorum. Returns null if a member may have a leader, or none responds. */
+  /** A status needs a login, and a login needs a quorum. Returns null if no login is needed, a member may have a leader, or none responds. */
   async #readLeaderless({ signal }: OperationContext): Promise<ClusterStatus | null> {
     const options = { clock: this.#dependencies.clock, timeoutMs: MEMBER_TIMEOUT_MS, signal };
-    let mayHaveLeader = false;
+    let [mayHaveLeader, needsLogin] = [false, this.#dependencies.credentials.token === null];
     const probe = async (dialler: Dialler): Promise<void> => {
       const channel = await dialler.dial(MEMBER_TIMEOUT_MS, signal);
-      const report = await identify(dialler, channel, options).finally(() => channel.close());
-      mayHaveLeader ||= report?.hasLeader ?? true;
+      try {
+        if ((await identify(dialler, channel, options))?.hasLeader ?? true) mayHaveLeader = true;
+      } catch (error) {
+        // The member has refused a status without a login, and it serves no watch until it has had a leader.
+        if (!messageOf(error).endsWith(MEMBER_STARTING)) throw error;
+        needsLogin = true;
+      } finally {
+        channel.close();
+      }
     };
     const members = await Promise.all(
       (await this.#knownMembers()).map(async ({ diallers, ...member }): Promise<ClusterMember> => {
@@ -108,7 +120,7 @@ export class ClusterStatusReader {
         return { ...member, status: null, error };
       }),
     );
-    if (mayHaveLeader || members.every(({ error }) => error !== null)) return null;
+    if (!needsLogin || mayHaveLeader || members.every(({ error }) => error !== null)) return null;
     return { leader: null, members, withoutLogin: true };
   }
 

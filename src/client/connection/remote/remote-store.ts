@@ -180,7 +180,14 @@ export class RemoteStore implements ObservedStore {
     this.#routing = new LeaderRouting(members, verifier, clock);
     this.#calls = new Calls({ members, credentials, freshness, clock, random, limits, onRetry, stalls });
     const { diallerFor } = options;
-    this.#clusterStatus = new ClusterStatusReader({ calls: this.#calls, credentials, clock, diallers, diallerFor });
+    this.#clusterStatus = new ClusterStatusReader({
+      calls: this.#calls,
+      members,
+      credentials,
+      clock,
+      diallers,
+      diallerFor,
+    });
     this.#leases = new Leases(this.#calls, clock, identity, (ctx) => this.#readRevision(identity.readableKey, ctx));
     this.#watches = new Watches({
       members,
@@ -340,6 +347,11 @@ export class RemoteStore implements ObservedStore {
   /** @internal See `isInOutage` in `session/outage-timeout.ts`. */
   get isInOutage(): boolean {
     return this.state.is !== "connected" || this.#stalls?.isUnreachable === true;
+  }
+
+  /** @internal The `UNAVAILABLE` error that names each endpoint, or null while one of them is connected. */
+  get unreachable(): QuorateError | null {
+    return this.state.is === "connecting" ? storeErrors.unavailable("the cluster", this.#members.reports()) : null;
   }
 
   states(): AsyncIterable<StoreState> {

@@ -14,6 +14,8 @@ export function useReadOnly(): boolean {
 export interface Change<T> {
   /** The question shown in the confirmation dialog. If omitted, the change is made immediately. */
   readonly confirm?: ReactNode;
+  /** Requests the rest of the question, such as what else the change affects. */
+  readonly consequences?: (() => Promise<string>) | undefined;
   readonly run: () => Promise<T>;
   readonly done?: string | ((result: T) => string);
 }
@@ -59,7 +61,12 @@ export function Action<T>(props: ActionProps<T>): ReactNode {
         ask({
           label: action.label,
           danger: action.danger,
-          text: action.confirm,
+          text: (
+            <>
+              {action.confirm}
+              {await action.consequences?.()}
+            </>
+          ),
           onConfirm: () => void perform(action),
         });
     } catch (error) {

@@ -1,11 +1,12 @@
 import type { ReactNode } from "react";
 import type { ApiError } from "../api.ts";
 import type { Live } from "../live.ts";
-import { Notice } from "./content.tsx";
+import { href } from "../router.ts";
+import { Notice, Time } from "./content.tsx";
 
 /** Renders the loading, error and disconnected states of live data. */
 export function Loaded<T>({
-  live: { data, error },
+  live: { data, receivedAt, error },
   children,
 }: {
   live: Live<T>;
@@ -24,7 +25,19 @@ export function Loaded<T>({
           <strong>{headline(error)}</strong>
           <div>{error.message}</div>
           {error.isDisconnected && (
-            <div>Reconnecting.{data !== undefined && " The data below may be out of date."}</div>
+            <div>
+              Reconnecting.{" "}
+              {data !== undefined && (
+                <strong>
+                  The data below was read <Time ms={receivedAt} />, and may be out of date.
+                </strong>
+              )}
+            </div>
+          )}
+          {error.message.includes("etcdserver: permission denied") && (
+            <div>
+              A list needs read permission on its whole prefix. <a href={href("keys")}>Keys</a> shows what you may read.
+            </div>
           )}
         </Notice>
       )}

@@ -10,6 +10,7 @@ export interface RowAction<Row> {
   readonly danger?: boolean;
   readonly appliesTo?: (row: Row) => boolean;
   readonly confirm: (count: number, rows: readonly Row[]) => string;
+  readonly consequences?: (rows: readonly Row[]) => Promise<string>;
   readonly done: (count: number) => string;
   /** Returns the rows in the order in which `run` gets them; default: that of the table. */
   readonly order?: (rows: readonly Row[]) => Promise<readonly Row[]>;
@@ -144,6 +145,7 @@ export function SelectableTable<Row>({ rowName, selection, actions, ...table }: 
                 disabled={isBusy || targets.length === 0}
                 whyDisabled={isBusy ? "" : "It applies to none of the selected rows."}
                 confirm={action.confirm(targets.length, targets) + note}
+                consequences={async () => (await action.consequences?.(targets)) ?? ""}
                 run={() => perform(action, targets)}
                 done={action.done}
               />

@@ -3,7 +3,7 @@
 import { type ReactNode, useState } from "react";
 import type { Remark } from "../../../work/operations.ts";
 import type { Check } from "../../server/routes/attention.ts";
-import { href, Notice, Time } from "../components/index.ts";
+import { current, href, Notice, Time } from "../components/index.ts";
 import { usePolled } from "../live.ts";
 
 const INTERVAL_MS = 5_000;
@@ -14,9 +14,9 @@ const ROWS = 5;
 export function Attention({ hasOtherProblem }: { hasOtherProblem: boolean }): ReactNode {
   const [wasPending, setWasPending] = useState(false);
   const intervalMs = wasPending ? PENDING_INTERVAL_MS : INTERVAL_MS;
-  const { data, error } = usePolled<readonly Check[]>("getOverview", { attention: true }, intervalMs);
-  const current = error === undefined ? data : undefined;
-  const checks = current ?? [];
+  const live = usePolled<readonly Check[]>("getOverview", { attention: true }, intervalMs);
+  const { data, error } = live;
+  const checks = current(live) ?? [];
   const pending = checks.filter(({ findings }) =>
     findings.some(({ isRoutine, isIncident }) => !isRoutine && !isIncident),
   );
@@ -25,7 +25,7 @@ export function Attention({ hasOtherProblem }: { hasOtherProblem: boolean }): Re
     pending.length === 0 &&
     checks.every(({ findings, unknown }) => unknown === null && !findings.some(({ isIncident }) => isIncident));
   const readable = checks.filter(({ isDenied }) => !isDenied).map(({ name }) => name.toLowerCase());
-  const isLoading = current === undefined && error === undefined;
+  const isLoading = data === undefined && error === undefined;
   return (
     <section className="attention" aria-label="Needs attention" aria-busy={isLoading}>
       {checks.map((check) => (
@@ -85,7 +85,7 @@ function Remarks({
   if (remarks.length === 0) return null;
   const rows = remarks
     .toSorted((a, b) => Number(a.kind === "running") - Number(b.kind === "running"))
-    .map(({ subject, kind, problem, cause, remedy, params, firstSeenAt }, at) => (
+    .map(({ subject, kind, problem, cause, remedy, params, lists, firstSeenAt }, at) => (
       <div key={`${at} ${subject}`} className="remark">
         <a href={href(check.page, params)}>{subject}</a> {problem}.{" "}
         {firstSeenAt !== undefined && (
@@ -95,11 +95,20 @@ function Remarks({
           </span>
         )}
         {cause && (
-          <p>
+          <p className={kind === "failed" ? "short" : undefined} title={cause}>
             {kind === "failed" ? "Commonest reason" : "Cause"}: {cause}
           </p>
         )}
         {remedy && <p>Next step: {remedy}</p>}
+        {lists && (
+          <p className="row">
+            {Object.entries(lists).map(([title, list]) => (
+              <a key={title} href={href(check.page, list)}>
+                {title}
+              </a>
+            ))}
+          </p>
+        )}
       </div>
     ));
   return (

@@ -2,7 +2,7 @@
 import { type ReactNode, useState } from "react";
 import type { Input, Output } from "../../server/protocol.ts";
 import type { KeyVersion } from "../../server/routes/keys.ts";
-import { Action, Checkbox, Code, FormCard, Notice, navigate, post, useLive } from "../components/index.ts";
+import { Action, Checkbox, Code, FormCard, Notice, navigate, post, useDraft, useLive } from "../components/index.ts";
 import { ESCAPES, escapedName, typedName } from "./key-names.ts";
 
 type Value = Pick<KeyVersion, "value" | "escaped">;
@@ -46,10 +46,18 @@ function ValueFields({
 }
 
 export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
-  const [name, setName] = useState(typedName(prefix) ?? prefix);
-  const [hasEscapes, setHasEscapes] = useState(typedName(prefix) === undefined);
-  const [draft, setDraft] = useState<Value>({ value: "", escaped: false });
+  const [form, setForm, discard] = useDraft(`new key ${prefix}`, () => ({
+    name: typedName(prefix) ?? prefix,
+    hasEscapes: typedName(prefix) === undefined,
+    value: "",
+    escaped: false,
+  }));
+  const { name, hasEscapes, ...draft } = form;
   const key = hasEscapes ? name : escapedName(name);
+  const open = (): void => {
+    discard();
+    navigate("keys", { key });
+  };
   return (
     <FormCard title="Name and content">
       <label>
@@ -59,17 +67,21 @@ export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
           autoFocus
           spellCheck={false}
           value={name}
-          onChange={({ target }) => setName(target.value)}
+          onChange={({ target }) => setForm({ ...form, name: target.value })}
         />
       </label>
-      <Checkbox label="The name has escapes" checked={hasEscapes} onChange={setHasEscapes} />
-      <ValueFields draft={draft} onChange={setDraft} />
+      <Checkbox
+        label="The name has escapes"
+        checked={hasEscapes}
+        onChange={(checked) => setForm({ ...form, hasEscapes: checked })}
+      />
+      <ValueFields draft={draft} onChange={(value) => setForm({ ...form, ...value })} />
       <div className="row">
         <Action
           label="Create"
           submits
           disabled={name === ""}
-          run={() => save({ key, ...draft, revision: 0 }, () => navigate("keys", { key }))}
+          run={() => save({ key, ...draft, revision: 0 }, open)}
           done={({ duplicate }) => (duplicate ? ALREADY_STORED : "Key created")}
         />
       </div>
@@ -94,7 +106,12 @@ export function KeyEditor({
   original: KeyVersion;
   onClose: () => void;
 }): ReactNode {
-  const [draft, setDraft] = useState<Value>({ value: original.value, escaped: original.escaped });
+  const { value, escaped } = original;
+  const [draft, setDraft, discard] = useDraft<Value>(`key ${original.revision} ${name}`, () => ({ value, escaped }));
+  const close = (): void => {
+    discard();
+    onClose();
+  };
   const [revision, setRevision] = useState(original.revision);
   // The page below may show an old revision.
   const { data: latest = original } = useLive("getKey", { key: name, revision: 0 });
@@ -119,10 +136,10 @@ export function KeyEditor({
           label="Save"
           submits
           confirm={latestRevision === revision ? warning : undefined}
-          run={() => save({ key: name, ...draft, revision }, onClose)}
+          run={() => save({ key: name, ...draft, revision }, close)}
           done={({ duplicate }) => (duplicate ? ALREADY_STORED : "Key saved")}
         />
-        <button type="button" onClick={onClose}>
+        <button type="button" onClick={close}>
           Cancel
         </button>
       </div>

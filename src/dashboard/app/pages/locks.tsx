@@ -172,7 +172,8 @@ function Revocation({ claims, holder }: { claims: LockView["claims"]; holder: st
 function labelOf({ label, detail }: LockView["claims"][number]): ReactNode {
   return (
     <>
-      {label || <span className="muted">No label</span>} {detail && <Badge>{detail}</Badge>}
+      {label || <span className="muted">{label === null ? "Value stored once it leads" : "No label"}</span>}{" "}
+      {detail && <Badge>{detail}</Badge>}
     </>
   );
 }

@@ -4,6 +4,7 @@ import type { Overview } from "../../server/routes/overview.ts";
 import type { Usage } from "../../server/routes/usage.ts";
 import {
   Card,
+  current,
   formatBounded,
   formatCount,
   formatDuration,
@@ -33,22 +34,23 @@ export function OverviewPage(): ReactNode {
   const work = usePolled<Overview>("getOverview", {}, INTERVAL_MS);
   const usage = usePolled<Usage>("getOverview", { usage: true }, INTERVAL_MS);
   const cluster = useLive("getCluster", {});
-  const hasAlarm = cluster.data !== undefined && alarmsOf(cluster.data).length > 0;
-  const lacksWorkers = (work.data?.lackingWorker ?? 0) > 0 || work.data?.outages !== undefined;
+  const [status, totals] = [current(cluster), current(work)];
+  const hasAlarm = status !== undefined && alarmsOf(status).length > 0;
+  const lacksWorkers = (totals?.lackingWorker ?? 0) > 0 || totals?.outages !== undefined;
   return (
     <Page title="Overview">
-      {cluster.data && <Alarms cluster={cluster.data} />}
+      {status && <Alarms cluster={status} />}
       <Attention hasOtherProblem={hasAlarm || lacksWorkers} />
-      {work.data && <WorkNotices overview={work.data} />}
+      {totals && <WorkNotices overview={totals} />}
       <Loaded live={usage}>
         {(data) =>
           isUsed(data) ? (
             <>
-              <UsageStats usage={data} cluster={cluster.data} work={work.data} />
+              <UsageStats usage={data} cluster={status} work={work.data} />
               <UsageCards usage={data} />
             </>
           ) : (
-            work.data?.denied === null && !hasWork(work.data) && <Unused cluster={cluster.data} />
+            work.data?.denied === null && !hasWork(work.data) && <Unused cluster={status} />
           )
         }
       </Loaded>
@@ -61,7 +63,7 @@ export function OverviewPage(): ReactNode {
       <h2>
         <a href={href("cluster")}>Cluster status</a>
       </h2>
-      <Loaded live={cluster}>{(data) => <ClusterStats cluster={data} />}</Loaded>
+      <Loaded live={{ ...cluster, data: status }}>{(data) => <ClusterStats cluster={data} />}</Loaded>
     </Page>
   );
 }

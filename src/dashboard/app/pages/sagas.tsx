@@ -1,4 +1,5 @@
 import type { ReactNode } from "react";
+import type { SagaStatus } from "../../../index.ts";
 import type { SagaName, SagaOffer, ShownSaga } from "../../server/routes/saga-repairs.ts";
 import {
   Action,
@@ -112,6 +113,8 @@ function SagaDetail(name: SagaName): ReactNode {
                   ["State", stateBadge(saga.state)],
                   ["Reason", saga.reason ?? undefined],
                   ["Started", <Time key="started" ms={saga.startedAt} />],
+                  ["Last failure", saga.failedAt && <Time ms={saga.failedAt} />],
+                  ["Repairs", saga.audit.length > 0 ? <Repairs audit={saga.audit} /> : undefined],
                 ]}
               />
             </Card>
@@ -140,6 +143,14 @@ function SagaDetail(name: SagaName): ReactNode {
       </Loaded>
     </Page>
   );
+}
+
+function Repairs({ audit }: Pick<SagaStatus<unknown>, "audit">): ReactNode {
+  return audit.map(({ at, did, step, by }) => (
+    <div key={`${at} ${did} ${step}`}>
+      {did === "retry" ? "Retried" : `Skipped ${step}`} by {by}, <Time ms={at} />
+    </div>
+  ));
 }
 
 function stateBadge(state: string): ReactNode {

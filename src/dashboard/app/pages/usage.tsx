@@ -24,7 +24,7 @@ import { OutcomeChart } from "./outcomes.tsx";
 import { failingParticipants, Health } from "./services.tsx";
 
 function firstProgram({ database, members }: ClusterView): string {
-  const url = members.flatMap(({ clientUrls }) => clientUrls)[0] ?? "127.0.0.1:2379";
+  const url = members.find(({ error }) => error === null)?.clientUrls[0] ?? "127.0.0.1:2379";
   const target = database ? "process.env.DATABASE_URL" : JSON.stringify(url);
   const schema = database ? `, { schema: ${JSON.stringify(database.schema)} }` : "";
   return `import { connect } from "${database ? "quorate/postgres" : "quorate"}";
@@ -75,8 +75,8 @@ export function UsageStats({
       {partitions && (
         <Stat
           label="Partitions"
-          value={`${formatCount(partitions.total - partitions.unowned)} of ${formatCount(partitions.total)}`}
-          hint={`owned, in ${plural(partitions.count, "set", partitions.isLowerBound)}`}
+          value={formatCount(partitions.total - partitions.unowned)}
+          hint={`of ${formatCount(partitions.total)} owned, in ${plural(partitions.count, "set", partitions.isLowerBound)}`}
           tone={partitions.unowned > 0 ? "warn" : undefined}
         />
       )}
@@ -232,7 +232,10 @@ export function Unused({ cluster }: { cluster: ClusterView | undefined }): React
     );
   return (
     <Card title="This store is empty" padded>
-      <div>Connect a program. Its tasks, services, locks, leaders, partitions and transactions then appear here.</div>
+      <div>
+        Install the package as Quorate's README describes, and connect a program. Its tasks, services, locks, leaders,
+        partitions and transactions then appear here.
+      </div>
       {cluster && <Code>{firstProgram(cluster)}</Code>}
       <div className="muted">
         To see a whole system at work, run <code>npm run example bank</code> in a clone of Quorate.

@@ -7,9 +7,18 @@ import { isError } from "../../../errors.ts";
 import type { Quorate } from "../../../index.ts";
 import { OWNERS, SLOTS } from "../../../transactions/coordinator/records.ts";
 import { BRANCHES } from "../../../transactions/store/layout.ts";
-import { causeOf, type Finding, GRACE_MS, type Remark, type Result, WORK_CHECKS } from "../../../work/operations.ts";
+import {
+  causeOf,
+  type Finding,
+  GRACE_MS,
+  type Remark,
+  type Result,
+  WORK_CHECKS,
+  wholeSeconds,
+} from "../../../work/operations.ts";
 import { type Sighted, withSightings } from "../checks/sightings.ts";
 import { isUnauthenticated } from "../identity.ts";
+import { unreachableEndpoints } from "../outage.ts";
 import type { Context } from "../route.ts";
 import { getCluster } from "./cluster.ts";
 import { readOutcomes } from "./outcomes.ts";
@@ -50,7 +59,7 @@ const CHECKS: readonly (Pick<Check, "name" | "page" | "params"> & { readonly par
 ];
 
 /** By client: what the members last reported, if that was a lost quorum. */
-const lostQuorums = new WeakMap<Quorate, readonly Finding[]>();
+const lostQuorums = new WeakMap<Quorate, { readonly findings: readonly Finding[]; readonly at: number }>();
 
 export function runChecks(context: Context): Promise<Check[]> {
   return Promise.all(
@@ -95,15 +104,30 @@ async function checkMembers(context: Context): Promise<Result> {
   if (q.store.databaseServer !== undefined) return { findings: [], unknown: null };
   try {
     const result = await withTimeout(readMembers, context);
-    if (result.findings.some(({ subject }) => subject === CLUSTER)) lostQuorums.set(q, result.findings);
+    if (result.findings.some(({ subject }) => subject === CLUSTER))
+      lostQuorums.set(q, { findings: result.findings, at: q.store.clock.now() });
     else lostQuorums.delete(q);
     return result;
   } catch (error) {
     const failure = failureOf(error);
     if (!hasCode(error, "TIMEOUT", "UNAVAILABLE")) return failure;
-    const problem = "does not respond: it has lost its quorum, or this client cannot reach it";
-    return { ...failure, findings: lostQuorums.get(q) ?? [{ subject: CLUSTER, problem, graceMs: GRACE_MS }] };
+    return { ...failure, findings: withoutReport(q) };
   }
+}
+
+function withoutReport(q: Quorate): Finding[] {
+  const cluster = { subject: CLUSTER, graceMs: GRACE_MS };
+  const endpoints = unreachableEndpoints(q);
+  if (endpoints !== undefined) {
+    lostQuorums.delete(q);
+    const remedy = "Start these members, or add the endpoint of one that is running.";
+    return [{ ...cluster, problem: "cannot be reached", cause: causeOf(endpoints), remedy }];
+  }
+  const last = lostQuorums.get(q);
+  if (last === undefined)
+    return [{ ...cluster, problem: "does not respond: it has lost its quorum, or this client cannot reach it" }];
+  const age = wholeSeconds(q.store.clock.now() - last.at);
+  return last.findings.map((each) => ({ ...each, problem: `${each.problem} (as last reported, ${age} ago)` }));
 }
 
 async function readMembers(context: Context): Promise<Result> {
@@ -165,7 +189,9 @@ async function checkSagas(kind: SagaName["kind"], context: Context): Promise<Res
     subject: `${kind === "tcc" ? "Try-confirm-cancel" : "Saga"} ${type} ${id}`,
     problem: unmatched ? "is stuck: no running definition matches it" : "is stuck",
     cause: causeOf(reason),
-    ...(!unmatched && { remedy: "Fix the cause and retry the saga, or do the step's work by hand and skip it." }),
+    ...(!unmatched && {
+      remedy: "Fix the cause and retry the saga, or do the step's work by hand and run quorate saga skip.",
+    }),
     params: { kind, type, id },
     ...(unmatched && { graceMs: GRACE_MS }),
   }));

@@ -25,7 +25,7 @@ export const getCluster: Query<NoInput, ClusterView> = query({}, async (_input, 
   if (store.clusterStatus === undefined)
     throw invalidArgument("this store does not report cluster status: use a client from connect() or start()");
   const readMs = await timeRead(context);
-  const cluster = await store.clusterStatus(context.call);
+  const cluster = await store.clusterStatus({ ...context.call, timeoutMs: STATUS_TIMEOUT_MS });
   const leaderless = cluster.members.filter(({ status, error }) =>
     cluster.withoutLogin ? error === null : status?.errors.some((text) => text.includes("no leader")),
   );

@@ -50,6 +50,6 @@ async function summaryOf(kind: LockKind, name: string, context: Context): Promis
   });
   if (view === null || view.claims.length === 0) return [];
   const first = view.claims.find(({ holds }) => holds);
-  const holder = first === undefined ? null : truncate(first.label) || `lease ${first.lease}`;
+  const holder = first === undefined ? null : truncate(first.label ?? "") || `lease ${first.lease}`;
   return [{ kind, name, holder, holders: view.holders, waiters: view.waiters }];
 }

@@ -8,7 +8,9 @@ import { type PartitionsView, partitionOwners, partitionSets } from "./partition
 
 export type LockKind = "lock" | "rw" | "semaphore" | "election";
 
-interface Claim extends Contender {
+interface Claim extends Omit<Contender, "label"> {
+  /** Null for a ranked candidate, whose value is stored only while it leads. */
+  readonly label: string | null;
   readonly holds: boolean;
   readonly detail?: string;
 }
@@ -18,7 +20,7 @@ export interface LockView {
   readonly holders: number;
   readonly waiters: number;
   /** The first holders and waiters, in order. */
-  readonly claims: readonly { holds: boolean; label: string; detail: string; fence: string; lease: string }[];
+  readonly claims: readonly { holds: boolean; label: string | null; detail: string; fence: string; lease: string }[];
   /** Takes the place of `claims` for a set of partitions. */
   readonly partitions?: PartitionsView;
 }
@@ -91,7 +93,7 @@ async function candidatesOf(name: string, { q, call }: Context): Promise<readonl
   ranked.sort((a, b) => Number(b.value) - Number(a.value) || a.createRevision - b.createRevision);
   const waiting = ranked.map(({ lease, createRevision, value }) => ({
     holds: false,
-    label: "",
+    label: null,
     lease,
     fence: BigInt(createRevision),
     detail: `rank ${value}`,

@@ -102,6 +102,19 @@ export const changeTask: Action<TaskChange, null> = action(
   },
 );
 
+/** Cancels the members and children that a done task has left. */
+export const cancelDescendants: Action<ShownTask, null> = action(
+  { ...SHOWN_TASK, state: required(is.oneOf("done")) },
+  taskIsAsShown,
+  async ({ type, id }, { q, call }) => {
+    await q.tasks
+      .type(type)
+      .handle(id)
+      .cancel({ ...call, allDescendants: true });
+    return null;
+  },
+);
+
 /** The filter's `state` and `stage` can only be `failed`. */
 type FailedTasks = FilterFields & { readonly type: string };
 

@@ -13,6 +13,7 @@ import {
   type Explanation,
   explainTask,
   holdSentence,
+  type Membership,
   type SentencePart,
   tasksToShow,
 } from "../../../work/operations.ts";
@@ -24,6 +25,7 @@ import { STEP_FILTER, type StepFilter, TASK, type TimelineView, timelineView } f
 export interface TaskView
   extends Omit<TaskDetails<unknown>, "input" | "steps" | "pendingMessages">,
     Explanation,
+    Membership,
     TimelineView {
   readonly waitingFor?: readonly TaskWait[];
   readonly attempts?: number;

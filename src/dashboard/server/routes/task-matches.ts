@@ -10,6 +10,8 @@ import {
   type BulkOperation,
   batchesFor,
   changeShown,
+  countFiltered,
+  type FilteredCounts,
   revisionOfType,
   type ShownStage,
   type TaskBatch,
@@ -42,6 +44,12 @@ export const findTasks: Query<FilterFields & { type: string; cursor?: string }, 
     const tasks = page.tasks.map(({ id, state, stage }) => ({ id, state, stage, asOf }));
     return { tasks, examined: page.examined, cursor: page.cursor };
   },
+);
+
+/** The counts of the list's tabs. */
+export const countTasksByStage: Query<FilterFields & { type: string }, FilteredCounts> = query(
+  { ...FILTER_FIELDS, type: required(is.text) },
+  ({ type, state: _state, stage: _stage, ...fields }, context) => countFiltered(type, filterOf(fields), context),
 );
 
 const STAGE = nested<ShownStage>({

@@ -60,10 +60,17 @@ const isNotRewound: Guard<Rewind & RewindPreview> = async (shown, context) =>
     ? `task "${shown.id}" was rewound since it was shown`
     : await isSameTask(shown, context);
 
-export const rewindTask: Action<Rewind & RewindPreview, TaskRewindResult> = action(
-  { ...REWIND, ...AS_OF, expected: required(dryRunResult), rewinds: required(is.integer(0)) },
+/** With `includesLater`, the rewind also affects what the task has done since the preview. */
+export const rewindTask: Action<Rewind & RewindPreview & { includesLater?: boolean }, TaskRewindResult> = action(
+  {
+    ...REWIND,
+    ...AS_OF,
+    expected: required(dryRunResult),
+    rewinds: required(is.integer(0)),
+    includesLater: is.exactBoolean,
+  },
   isNotRewound,
-  (input, context) => rewind(input, context, { expected: input.expected }),
+  (input, context) => rewind(input, context, input.includesLater ? {} : { expected: input.expected }),
 );
 
 export const wakeTask: Action<ShownTask, null> = action(SHOWN_TASK, taskHasNotRun, async (task, { q, call }) =>

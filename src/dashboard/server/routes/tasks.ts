@@ -52,7 +52,7 @@ export function taskRow({ input, reason, ...task }: TaskPageEntry): TaskRow {
   };
 }
 
-async function rowsWithSteps(tasks: readonly TaskPageEntry[], context: Context): Promise<TaskRows["tasks"]> {
+export async function rowsWithSteps(tasks: readonly TaskPageEntry[], context: Context): Promise<TaskRows["tasks"]> {
   return (await explainTasks(tasks, context, AS_BUTTONS)).map((task) => ({ ...task, ...taskRow(task) }));
 }
 

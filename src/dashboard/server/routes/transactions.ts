@@ -13,7 +13,16 @@ import { type Context, type Query, query } from "../route.ts";
 import { escapeBytes, unescapeBytes } from "./escaped-bytes.ts";
 import type { Paged } from "./key-tree.ts";
 import { type Outcomes, readOutcomes } from "./outcomes.ts";
-import { KIND, offersIn, SAGA, type SagaName, type SagaOffer, type ShownSaga, statusOf } from "./saga-repairs.ts";
+import {
+  KIND,
+  offersIn,
+  SAGA,
+  type SagaName,
+  type SagaOffer,
+  type ShownSaga,
+  statusOf,
+  typeOf,
+} from "./saga-repairs.ts";
 import { unindexedStuckSagas } from "./unindexed-sagas.ts";
 
 export interface StuckSaga extends ShownSaga {
@@ -81,13 +90,17 @@ async function addOffers(rows: readonly StuckSaga[], context: Context): Promise<
   return (await Promise.all([...Map.groupBy(rows, ({ type }) => type).values()].map(ofType))).flat();
 }
 
-export const getSaga: Query<SagaName, SagaStatus<unknown> & Pick<StuckSaga, "offer">> = query(
-  SAGA,
-  async (name, context) => {
-    const status = await statusOf(name, context);
-    return status.state === "stuck" ? { ...status, offer: await offersIn(context)(name, status.unmatched) } : status;
-  },
-);
+interface SagaView extends SagaStatus<unknown>, Pick<StuckSaga, "offer"> {
+  /** When an attempt last failed, in Unix milliseconds. */
+  readonly failedAt: number | undefined;
+}
+
+export const getSaga: Query<SagaName, SagaView> = query(SAGA, async (name, context) => {
+  const events = await typeOf(context.q, name).handle(name.id).history(context.call);
+  const failedAt = events.findLast(({ what }) => what === "failed")?.at;
+  const status = { ...(await statusOf(name, context)), failedAt };
+  return status.state === "stuck" ? { ...status, offer: await offersIn(context)(name, status.unmatched) } : status;
+});
 
 /** Yields the records of the sagas that are stuck or have no owner, starting at the key `from`. */
 async function* candidates(

@@ -3,6 +3,7 @@ export * from "./dead-letters.ts";
 export * from "./known-names.ts";
 export * from "./overview.ts";
 export * from "./queues.ts";
+export * from "./related-tasks.ts";
 export * from "./schedules.ts";
 export * from "./task-changes.ts";
 export * from "./task-details.ts";

@@ -15,6 +15,8 @@ export interface Remark {
   readonly remedy?: string;
   /** The parameters of the check's page that show the subject. */
   readonly params?: Readonly<Record<string, string>>;
+  /** If `params` shows an example: the parameters of the lists of all the tasks concerned, by their titles. */
+  readonly lists?: Readonly<Record<string, Readonly<Record<string, string>>>>;
 }
 
 export interface Finding extends Remark {

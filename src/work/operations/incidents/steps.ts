@@ -23,6 +23,13 @@ export async function checkSteps(operator: Operator): Promise<Result> {
     cause: causeOf(last.reason),
     remedy: "Fix the cause. A task that still retries the step continues by itself, and a failed one needs a retry.",
     params: { type, id: last.id },
+    // A filter needs the exact name, so there is none for a row such as `ship *`.
+    ...(last.step === (name ?? last.step) && {
+      lists: {
+        "Tasks that retry it": { type, step: last.step, stepState: "waiting" },
+        "Failed tasks": { type, state: "failed", step: last.step, stepState: "failed" },
+      },
+    }),
   }));
   if (isTruncated) return { findings, unknown: `only the first ${MAX_NAMES} task types were read` };
   const hasMore = frequent.length === failingSteps.rows.length && failingSteps.count > frequent.length;

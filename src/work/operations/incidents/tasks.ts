@@ -109,7 +109,7 @@ async function checkType(name: string, operator: Operator): Promise<Result> {
   return { findings: all.filter((remark) => !isNote(remark)), notes: all.filter(isNote), unknown: null };
 }
 
-function postponedFinding({ codec }: TaskTypeContext, { byId, isLowerBound }: PostponedTasks): About<Finding>[] {
+function postponedFinding({ type, codec }: TaskTypeContext, { byId, isLowerBound }: PostponedTasks): About<Finding>[] {
   const [commonest] = [...Map.groupBy(byId, ([, { code }]) => code).values()].sort((a, b) => b.length - a.length);
   if (commonest?.[0] === undefined) return [];
   const [id, { code, message }] = commonest[0];
@@ -125,12 +125,13 @@ function postponedFinding({ codec }: TaskTypeContext, { byId, isLowerBound }: Po
       cause: causeOf(`${code}: ${codec.cipher.showText(message)}`),
       remedy: `${remedy} The tasks then continue by themselves.`,
       params: { id },
+      lists: { "All postponed tasks": { type, view: "postponed" } },
     },
   ];
 }
 
 async function failedCleanups(
-  { store, keys, codec }: TaskTypeContext,
+  { store, keys, type, codec }: TaskTypeContext,
   { kvs, more }: { readonly kvs: readonly KeyValue[]; readonly more: boolean },
   ctx: OperationContext,
 ): Promise<About<Finding>[]> {
@@ -157,6 +158,7 @@ async function failedCleanups(
       cause: causeOf(codec.cipher.showText(first.reason)),
       remedy: "Fix the cause and retry the task, which resumes its cleanup. Or clean up by hand, and remove the task.",
       params: { id: first.id },
+      lists: { "All failed cleanups": { type, view: "failedCleanup" } },
     },
   ];
 }

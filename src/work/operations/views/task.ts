@@ -8,7 +8,9 @@ import type { TaskDetails } from "../../tasks/admin/listing/status.ts";
 import { lookUpStep } from "../../tasks/admin/listing/step-lookup.ts";
 import type { NamedStep, Wording } from "../../tasks/format/advice.ts";
 import { PATHS } from "../../tasks/format/steps/step-format.ts";
+import { groupNameOf, memberOf, memberPrefixOf } from "../../tasks/format/task/group-format.ts";
 import type { TaskReference } from "../../tasks/format/task/record.ts";
+import { readHead } from "../../tasks/store/steps/groups.ts";
 import { tasksToShow } from "../encryption.ts";
 import type { Operator } from "../operator.ts";
 import { revisionOfType } from "../revisions.ts";
@@ -30,16 +32,23 @@ type Task = Pick<TaskSummary, "type" | "id" | "stage" | "key">;
 /** A list reads the steps of a failed task only up to this size. */
 const MAX_STEP_BYTES = 64 << 10;
 
+export interface Membership {
+  /** The name of the task's group, and what the IDs of its members start with. */
+  readonly group?: { readonly name: string; readonly prefix: string };
+  readonly parent?: TaskReference;
+}
+
 export async function explainTask(
   task: TaskReference,
   details: TaskDetails<unknown>,
   operator: Operator,
   say: Wording,
-): Promise<Explanation> {
+): Promise<Explanation & Membership> {
   const waits = details.steps?.filter(({ state }) => state === "waiting");
   return {
     asOf: await revisionOfType(task.type, operator),
     ...(await stepAttempts(task, waits, operator)),
+    ...(await membership(task, operator)),
     ...(await repairsOf({ ...task, state: details.state }, operator, say)),
   };
 }
@@ -83,6 +92,13 @@ export async function hasMessage(
 ): Promise<boolean> {
   const { keys } = q.tasks.type(type).childType.typeContext;
   return (await readKeys(q.store, [keys.steps(id) + PATHS.messageId(messageId)], call)).size > 0;
+}
+
+async function membership({ type, id }: TaskReference, { q, call }: Operator): Promise<Membership> {
+  const { group } = memberOf(id) ?? {};
+  if (group === undefined) return {};
+  const head = await readHead(q.tasks.type(type).childType.typeContext, group, call);
+  return head ? { parent: head.parent, group: { name: groupNameOf(group), prefix: memberPrefixOf(group) } } : {};
 }
 
 async function keyPause({ type, stage, key }: Task, { q, call }: Operator): Promise<KeyPause> {

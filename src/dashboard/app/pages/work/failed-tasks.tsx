@@ -1,6 +1,7 @@
 /** The actions on all failed tasks that match the search. Each counts them first, and changes only those. */
 import type { ReactNode } from "react";
 import { Action, type Change, formatCount, get, post, quoted } from "../../components/index.ts";
+import { describeAffected } from "./affected-tasks.ts";
 import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
@@ -36,8 +37,12 @@ export function FailedTaskActions({ type }: { type: string }): ReactNode {
   };
   const remove = async (): Promise<Change<number>> => {
     const { input, tasks, describe } = await countFailed(type);
+    const { asOf: _, ...filter } = input;
+    const first = await get("findTasks", { ...filter, state: "failed" });
+    const references = first.tasks.map(({ id }) => ({ type, id }));
     return {
       confirm: `Delete ${tasks}? ${MAY_SKIP_CLEANUPS} This cannot be undone.`,
+      consequences: () => describeAffected("remove", references, first.cursor === null),
       run: () => post("removeFailedTasks", input),
       done: (changed) => `Removed ${describe(changed)}`,
     };

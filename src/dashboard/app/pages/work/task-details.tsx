@@ -86,7 +86,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
                 )}
               </Card>
             </div>
-            {task.groups && <TaskGroups groups={task.groups} />}
+            {task.groups && <TaskGroups task={asShown({ ...task, type, id })} groups={task.groups} />}
             <MessageForm task={{ type, id }} view={task} requests={formRequests} />
             {task.pendingCount > 0 && <PendingMessages view={task} />}
             {task.progress && (
@@ -148,6 +148,12 @@ function Summary({ type, task }: { type: string; task: TaskView }): ReactNode {
           ["Waiting for", waitingFor(task)],
           ["Postponed", task.postponed && `${task.postponed.code}: ${task.postponed.message}`],
           ["Parent", task.parent && <TaskLink task={task.parent} />],
+          [
+            "Group",
+            task.group && (
+              <a href={href("tasks", { type, prefix: task.group.prefix })}>{formatName(task.group.name)}</a>
+            ),
+          ],
           ["Follows", task.follows && <TaskLink task={task.follows} />],
           ["Follower", task.follower && <TaskLink task={task.follower} />],
           ["Replaces", task.replaces && <TaskLink task={task.replaces} />],

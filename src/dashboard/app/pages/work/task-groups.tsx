@@ -1,7 +1,9 @@
 /** The groups of a task, each with a progress bar and links to its members. */
 import type { ReactNode } from "react";
 import type { TaskGroupStatus } from "../../../../index.ts";
-import { Card, formatCount, href, Table } from "../../components/index.ts";
+import type { ShownTask } from "../../../server/routes/as-shown.ts";
+import { Action, Card, formatCount, href, post, Table } from "../../components/index.ts";
+import { describeAffected } from "./affected-tasks.ts";
 import { Count } from "./parts.tsx";
 
 const OUTCOMES = [
@@ -10,9 +12,11 @@ const OUTCOMES = [
   { state: "cancelled", label: "Cancelled", tone: "neutral" },
 ] as const;
 
-export function TaskGroups({ groups }: { groups: readonly TaskGroupStatus[] }): ReactNode {
+export function TaskGroups({ task, groups }: { task: ShownTask; groups: readonly TaskGroupStatus[] }): ReactNode {
+  // In any other state, the task's own cancellation does this.
+  const hasLeftMembers = task.state === "done" && groups.some(({ unfinished }) => unfinished > 0);
   return (
-    <Card title="Groups">
+    <Card title="Groups" actions={hasLeftMembers && <CancelMembers task={task} />}>
       <Table
         label="Groups"
         rows={groups}
@@ -36,6 +40,19 @@ export function TaskGroups({ groups }: { groups: readonly TaskGroupStatus[] }): 
         ]}
       />
     </Card>
+  );
+}
+
+function CancelMembers({ task }: { task: ShownTask }): ReactNode {
+  return (
+    <Action
+      label="Cancel members"
+      danger
+      confirm={`Cancel what task "${task.id}" has left unfinished? The task itself stays done.`}
+      consequences={() => describeAffected("cancelDescendants", [task])}
+      run={() => post("cancelDescendants", task)}
+      done={`Requested cancellation of the members of ${task.id}`}
+    />
   );
 }
 

@@ -1,10 +1,12 @@
 /** Counts the tasks that match the list's filter, and then offers actions on exactly those. */
 
 import { type ReactNode, useEffect, useRef, useState } from "react";
+import type { TaskReference } from "../../../../index.ts";
 import type { FilterFields } from "../../../server/routes/task-filter.ts";
 import type { BulkOperation, Matches } from "../../../server/routes/task-matches.ts";
 import { type Loose, messageOf, refresh } from "../../api.ts";
 import { Action, type Change, formatCount, get, Notice, send } from "../../components/index.ts";
+import { describeAffected } from "./affected-tasks.ts";
 import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
@@ -197,23 +199,18 @@ function Count({
       {OPERATIONS.map((each) => {
         const tasks = matches.filter(({ stage }) => each.appliesTo(stage));
         const label = `${each.verb} ${plural(tasks.length, "task")}`;
+        const { operation } = each;
+        const isDangerous = operation === "cancel" || operation === "remove";
+        const references = (): TaskReference[] => tasks.map(({ id }) => ({ type: filter.type, id }));
         const prepare = async (): Promise<Change<void>> => {
           if (!request()) throw new Error("the filter has changed since the count, so its tasks are counted again");
           return {
             confirm: `${label} of the type "${filter.type}"? ${each.note}`,
+            consequences: isDangerous ? () => describeAffected(operation, references()) : undefined,
             run: () => change(each, tasks),
           };
         };
-        return (
-          tasks.length > 0 && (
-            <Action
-              key={each.verb}
-              label={label}
-              danger={each.operation === "cancel" || each.operation === "remove"}
-              prepare={prepare}
-            />
-          )
-        );
+        return tasks.length > 0 && <Action key={each.verb} label={label} danger={isDangerous} prepare={prepare} />;
       })}
       {problem && <Notice tone="bad">{problem}</Notice>}
     </div>

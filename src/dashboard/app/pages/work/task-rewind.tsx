@@ -4,7 +4,18 @@ import type { TaskRewindResult } from "../../../../index.ts";
 import type { RewindPreview } from "../../../server/routes/task-rewind.ts";
 import type { StepReference } from "../../../server/routes/task-steps.ts";
 import { describeFailure } from "../../api.ts";
-import { Action, ApiError, Facts, formatCount, get, type Live, Loaded, Notice, post } from "../../components/index.ts";
+import {
+  Action,
+  ApiError,
+  Checkbox,
+  Facts,
+  formatCount,
+  get,
+  type Live,
+  Loaded,
+  Notice,
+  post,
+} from "../../components/index.ts";
 import { newId } from "./task-messages.tsx";
 
 const MAX_LISTED = 50;
@@ -37,6 +48,7 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
   const [rewindId] = useState(newId);
   const [messages, setMessages] = useState<"keep" | "discard">();
   const [sleeps, setSleeps] = useState<"restart" | "keep">("restart");
+  const [includesLater, setIncludesLater] = useState(false);
   const [problem, setProblem] = useState<string>();
   const input = { ...step, rewindId, includeFailed: true, messages: messages ?? "discard" };
   // It is not polled: the list must not change between reading it and confirming it.
@@ -44,7 +56,11 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
   const loadPreview = (): void => {
     setPreview({});
     get("previewRewind", input).then(
-      (data) => setPreview({ data }),
+      (data) => {
+        // The choice was made for other messages.
+        if (preview.data && messagesOf(preview.data) !== messagesOf(data)) setMessages(undefined);
+        setPreview({ data });
+      },
       (error: ApiError) => setPreview({ error }),
     );
   };
@@ -54,16 +70,18 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
   }, []);
   const rewind = async (): Promise<void> => {
     try {
-      const { outcome } = await post("rewindTask", { ...input, ...(preview.data as RewindPreview), sleeps });
+      const { outcome } = await post("rewindTask", {
+        ...input,
+        ...(preview.data as RewindPreview),
+        sleeps,
+        includesLater,
+      });
       if (outcome === "finished" || outcome === "cancelling") throw new Error(NOT_REWOUND[outcome]);
       dialog.current?.close();
     } catch (error) {
       // The toast is behind the modal dialog.
       setProblem(describeFailure(error));
-      if (!(error instanceof ApiError && error.isOutcomeUnknown)) {
-        setMessages(undefined);
-        loadPreview();
-      }
+      if (!(error instanceof ApiError && error.isOutcomeUnknown)) loadPreview();
       throw error;
     }
   };
@@ -104,6 +122,13 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
           Keep the due times of sleeps
         </label>
       )}
+      {!hasTaskFailed && (
+        <Checkbox
+          label="Also repeat any later steps, and include later messages and children"
+          checked={includesLater}
+          onChange={setIncludesLater}
+        />
+      )}
       {problem && <Notice tone="bad">{problem}</Notice>}
       <div className="row">
         <button type="button" onClick={() => dialog.current?.close()}>
@@ -120,6 +145,10 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
       </div>
     </dialog>
   );
+}
+
+function messagesOf({ expected }: RewindPreview): string {
+  return expected.messages.map(({ id }) => id).join();
 }
 
 function DryRun({ result }: { result: TaskRewindResult }): ReactNode {

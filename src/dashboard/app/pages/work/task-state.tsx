@@ -5,6 +5,7 @@ import type { TaskHolder, TaskStage, TaskState, TaskWait } from "../../../../ind
 import type { Repairable } from "../../../../work/operations.ts";
 import type { ShownTask } from "../../../server/routes/as-shown.ts";
 import { Action, Badge, href, post, Time, type Tone } from "../../components/index.ts";
+import { describeAffected } from "./affected-tasks.ts";
 import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { accepts, skippedCleanups } from "./task-repairs.ts";
@@ -84,6 +85,7 @@ export function TaskActions({
       label="Cancel task"
       danger
       confirm={`Cancel task "${id}"${task.repairs?.hasCleanups ? " and run its cleanup steps" : ""}? A cancelled task cannot be retried.`}
+      consequences={() => describeAffected("cancel", [task])}
       run={() => change("cancel")}
       done={`Requested cancellation of ${id}`}
     />
@@ -143,6 +145,7 @@ export function TaskActions({
           label="Keep steps and cancel"
           danger
           confirm={`Cancel task "${id}"? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`}
+          consequences={() => describeAffected("cancel", [task])}
           run={() => change("cancel", true)}
           done={`Requested cancellation of ${id}`}
         />
@@ -151,6 +154,7 @@ export function TaskActions({
         label="Remove"
         danger
         confirm={`Delete task "${id}" with its input, result and errors? Its ID can then be submitted again. This cannot be undone.${skippedCleanups([task])}`}
+        consequences={() => describeAffected("remove", [task])}
         run={() => change("remove").then(onRemoved)}
         done={`Removed ${id}`}
       />

@@ -1,5 +1,5 @@
 /** The form that submits a task. */
-import { type ChangeEvent, type ReactNode, useState } from "react";
+import { type ChangeEvent, type ReactNode } from "react";
 import {
   Action,
   type Change,
@@ -10,6 +10,7 @@ import {
   Page,
   post,
   quoted,
+  useDraft,
   useReadOnly,
 } from "../../components/index.ts";
 import { unknownNameNote } from "./parts.tsx";
@@ -26,7 +27,13 @@ export function SubmitButton({ type }: { type?: string }): ReactNode {
 
 export function SubmitPage({ type: given = "" }: { type: string | undefined }): ReactNode {
   // The ID is chosen here, so that a repetition after an error submits nothing twice.
-  const [draft, setDraft] = useState(() => ({ type: given, id: newId(), key: "", delay: "", input: "" }));
+  const [draft, setDraft, discard] = useDraft(`task ${given}`, () => ({
+    type: given,
+    id: newId(),
+    key: "",
+    delay: "",
+    input: "",
+  }));
   const readOnly = useReadOnly();
   const { type, id, key, delay, input } = draft;
   const field = (name: keyof typeof draft) => ({
@@ -47,6 +54,7 @@ export function SubmitPage({ type: given = "" }: { type: string | undefined }): 
       confirm: doubts === "" ? undefined : `${doubts}Submit the task anyway?`,
       run: async () => {
         const result = await post("submitTask", { type, id, input, key: key || undefined, delayMs });
+        discard();
         navigate("tasks", { type, id });
         return result;
       },

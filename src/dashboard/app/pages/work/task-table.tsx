@@ -13,6 +13,7 @@ import {
   send,
   Time,
 } from "../../components/index.ts";
+import { describeAffected } from "./affected-tasks.ts";
 import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { OneLine, plural, Reason } from "./parts.tsx";
@@ -74,6 +75,7 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     danger: true,
     appliesTo: (task) => !isFinished(task.state) || accepts(task, "cancel"),
     confirm: (count) => `Cancel ${plural(count, "task")}? Cleanup steps run. A cancelled task cannot be retried.`,
+    consequences: (tasks) => describeAffected("cancel", tasks),
     done: (count) => `Requested cancellation of ${plural(count, "task")}`,
     order: orderFor("cancel"),
     run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", mayBeCancelled: true }),
@@ -83,6 +85,7 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     danger: true,
     appliesTo: (task) => accepts(task, "cancelKeepingSteps"),
     confirm: (count) => `Cancel ${plural(count, "task")}? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`,
+    consequences: (tasks) => describeAffected("cancel", tasks),
     done: (count) => `Requested cancellation of ${plural(count, "task")}`,
     order: orderFor("cancel"),
     run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", mayBeCancelled: true, keepSteps: true }),
@@ -93,6 +96,7 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     appliesTo: ({ state }) => isFinished(state),
     confirm: (count, tasks) =>
       `Delete ${plural(count, "task")} with input, result and errors? This cannot be undone.${skippedCleanups(tasks)}`,
+    consequences: (tasks) => describeAffected("remove", tasks),
     done: (count) => `Removed ${plural(count, "task")}`,
     run: (task) => send("changeTask", { ...asShown(task), operation: "remove" }),
   },

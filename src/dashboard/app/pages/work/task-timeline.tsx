@@ -45,7 +45,9 @@ const DUE_LABELS: Record<StepRow["kind"], string> = {
 };
 
 /** A step remains `waiting` in the store while its next attempt runs. */
-function badgeOf({ kind, state, dueAt = 0 }: StepRow): { label: string; tone: Tone } {
+function badgeOf({ kind, state, child, dueAt = 0 }: StepRow): { label: string; tone: Tone } {
+  // As after `spawn()`, the child continues.
+  if (state === "abandoned" && child !== undefined) return { label: "not awaited", tone: "neutral" };
   if (kind !== "step" || state !== "waiting") return STATES[state];
   return { label: dueAt > Date.now() ? "backing off" : "retrying", tone: "warn" };
 }

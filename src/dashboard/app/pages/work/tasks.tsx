@@ -4,7 +4,6 @@ import type { TaskTypeRow } from "../../../server/routes/tasks.ts";
 import {
   Card,
   Empty,
-  formatDuration,
   formatName,
   href,
   Loaded,
@@ -13,7 +12,6 @@ import {
   Page,
   Pager,
   post,
-  Tabs,
   Time,
   useLive,
   usePager,
@@ -22,6 +20,7 @@ import {
 } from "../../components/index.ts";
 import { Activity } from "./activity.tsx";
 import { FailedTaskActions } from "./failed-tasks.tsx";
+import { IncidentTasksPage } from "./incident-tasks.tsx";
 import { KeyPauseNotice } from "./key-pause.tsx";
 import { OutageNotice } from "./outages.tsx";
 import { Count, NameTable, NoWorkerNotice, PauseAction, StatusBadge, WorkerCount } from "./parts.tsx";
@@ -35,6 +34,9 @@ import { DifferingWorkersNotice, TaskSettingsPage } from "./task-settings.tsx";
 import { STAGES, STATES } from "./task-state.tsx";
 import { SubmitButton, SubmitPage } from "./task-submit.tsx";
 import { type ListedTask, TaskTable } from "./task-table.tsx";
+import { FilteredTabs, TypeTabs } from "./task-tabs.tsx";
+
+const SEARCH_INTERVAL_MS = 30_000;
 
 export function TasksPage(): ReactNode {
   const { type, id, view } = useParams();
@@ -43,6 +45,7 @@ export function TasksPage(): ReactNode {
   if (view === "keys") return <TaskKeysPage key={type} type={type} />;
   if (view === "steps") return <StepDurationsPage key={type} type={type} />;
   if (view === "settings") return <TaskSettingsPage key={type} type={type} />;
+  if (view === "postponed" || view === "failedCleanup") return <IncidentTasksPage key={type} type={type} kind={view} />;
   if (id === undefined) return <TaskList key={type} type={type} />;
   return <TaskDetails key={JSON.stringify([type, id])} type={type} id={id} />;
 }
@@ -131,10 +134,9 @@ function describeOrder(state: TaskState | undefined, sortedBy: TaskPage["sortedB
 }
 
 function TaskList({ type }: { type: string }): ReactNode {
-  const { prefix, period, ...wanted } = useParams();
+  const { prefix, ...wanted } = useParams();
   const search = useTaskSearch();
   const isSearch = hasFields(search);
-  const kept = { type, prefix, period, ...search };
   const selectedStage = STAGES.find((entry) => entry.stage === wanted.stage);
   const selected = selectedStage ?? STATES.find((entry) => entry.state === wanted.state);
   const stage = selectedStage?.stage;
@@ -143,25 +145,8 @@ function TaskList({ type }: { type: string }): ReactNode {
   const pager = usePager(JSON.stringify(filter));
   const selection = useSelection<ListedTask>(JSON.stringify(filter));
   const { data: summary, error } = useLive("getTaskType", { type, withSettings: true });
-  const live = useLive("listTasks", { ...filter, cursor: pager.cursor }, isSearch ? 30_000 : 2_000);
+  const live = useLive("listTasks", { ...filter, cursor: pager.cursor }, isSearch ? SEARCH_INTERVAL_MS : 2_000);
   useContinuedSearch(isSearch ? live.data : undefined, pager);
-  const total = summary && Object.values(summary.counts).reduce((sum, count) => sum + count);
-  const tabs = [{ label: "All", state: undefined }, ...STATES].map((tab) => ({
-    label: tab.label,
-    href: href("tasks", { ...kept, state: tab.state }),
-    current: tab.state === state,
-    count: tab.state ? summary?.counts[tab.state] : total,
-    isLowerBound: summary?.lowerBounds.some((bounded) => tab.state === undefined || bounded === tab.state),
-  }));
-  const stageTabs = STAGES.map((tab) => ({
-    label: tab.label,
-    href: href("tasks", { ...kept, stage: tab.stage }),
-    current: tab.stage === stage,
-    count: summary?.stages.counts[tab.stage],
-    isLowerBound: summary?.stages.lowerBounds.includes(tab.stage),
-  }));
-  const runnable = summary?.stages.runnable;
-  const oldestReadyMs = summary?.stages.oldestReadyMs ?? null;
   return (
     <Page
       title={formatName(type)}
@@ -191,16 +176,10 @@ function TaskList({ type }: { type: string }): ReactNode {
       {summary && <OutageNotice {...summary} />}
       {error && !live.error && <Notice tone="bad">Could not count the tasks: {error.message}</Notice>}
       {summary?.stored && <DifferingWorkersNotice type={type} stored={summary.stored} />}
-      <Tabs label="State" tabs={tabs} />
-      <Tabs label="Stage" tabs={stageTabs} />
-      {runnable && runnable.count !== summary?.stages.counts.ready && (
-        <p className="muted">
-          Runnable within their keys' limits: <Count value={runnable.count} isLowerBound={!runnable.isExact} />.
-          {runnable.oldestMs !== null && ` The oldest has waited ${formatDuration(runnable.oldestMs)}.`}
-        </p>
-      )}
-      {oldestReadyMs !== null && (
-        <p className="muted">The oldest ready task has waited {formatDuration(oldestReadyMs)}.</p>
+      {isSearch || prefix !== undefined ? (
+        <FilteredTabs filter={filter} intervalMs={isSearch ? SEARCH_INTERVAL_MS : 5_000} />
+      ) : (
+        <TypeTabs filter={filter} summary={error ? undefined : summary} />
       )}
       <Card title={`${selected?.label ?? "All"} tasks`} actions={<PrefixField />}>
         <TaskSearch />

@@ -191,7 +191,7 @@ async function cancelPermitted(
 ): Promise<string[]> {
   const denied: string[] = [];
   for (const marker of new Set([...before, ...(await readMarkers(typeContext, ids, ctx))])) {
-    const [type = "", run = ""] = marker.slice(PATHS.allChildren.length).split("/").map(decodeURIComponent);
+    const { type, run } = parseMarker(marker);
     const ofChild = type === typeContext.type ? typeContext : typeContext.otherType(type);
     try {
       if (isGroupId(run)) {
@@ -234,8 +234,14 @@ export async function cancelLeftByMembers(
   return [...denied];
 }
 
+/** Returns the type of a marker's children, and their run or group. */
+export function parseMarker(marker: string): { readonly type: string; readonly run: string } {
+  const [type = "", run = ""] = marker.slice(PATHS.allChildren.length).split("/").map(decodeURIComponent);
+  return { type, run };
+}
+
 /** Returns the paths of the tasks' markers of children, with those that their current runs would leave. */
-async function readMarkers(
+export async function readMarkers(
   typeContext: TaskTypeContext,
   ids: readonly string[],
   ctx: OperationContext,
@@ -264,7 +270,11 @@ async function readData(typeContext: TaskTypeContext, id: string, ctx: Operation
 }
 
 /** Yields the IDs of the children of a run and of its continuations, in batches. */
-async function* childrenOf(typeContext: TaskTypeContext, run: string, ctx: OperationContext): AsyncGenerator<string[]> {
+export async function* childrenOf(
+  typeContext: TaskTypeContext,
+  run: string,
+  ctx: OperationContext,
+): AsyncGenerator<string[]> {
   const prefix = typeContext.keys.record(run);
   const page = { rangeEnd: prefixEnd(prefix), limit: TASKS_PER_CHANGE, keysOnly: true, maxCount: 0 };
   for (let from = prefix; ;) {
