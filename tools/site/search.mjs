@@ -13,8 +13,9 @@ export const miniSearch = {
       if (id.startsWith("/docs/reference/api.")) return id.endsWith(`#${term}`) ? 0.4 : 0.1;
       if (/^\/(docs\/(internals|operations\/upgrading)|src|test|bench|ARCHITECTURE|CHANGELOG)/i.test(id)) return 0.3;
       if (term.includes("_") && /^\/docs\/reference\/(errors|warnings)/.test(id)) return 3;
-      // Many features share terms such as "retry" and "timeout". Most readers mean those of tasks.
-      return id.startsWith("/docs/jobs/tasks.") ? 1.5 : 1;
+      // Many features share terms such as "retry" and "timeout". Most readers mean those of tasks, and then of steps.
+      if (id.startsWith("/docs/jobs/tasks.")) return 1.5;
+      return id.startsWith("/docs/workflows/steps.") ? 1.2 : 1;
     },
   },
 };
