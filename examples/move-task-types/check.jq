@@ -5,11 +5,21 @@
 
 def refuse($problem): "\($problem)\nUsage: jq -nr -f check.jq BACKUP --args TYPE...\n" | halt_error(2);
 
-def moves: IN($ARGS.positional[]);
+# The deliveries of tx.send and the relays of tx.submit move with their type.
+def moves: any(., sub("/tx\\.(send|submit)$"; ""); IN($ARGS.positional[]));
 
-# The types of the parent, children and dependencies that a key of a task or a group names.
+# Decodes percent-encoded UTF-8.
+def unescaped: gsub("(?<run>(%[0-9A-F]{2})+)"; .run
+  | reduce (scan("[0-9A-F]{2}") | explode | map(. - if . > 57 then 55 else 48 end) | .[0] * 16 + .[1]) as $byte ([];
+      if $byte < 128 then . + [$byte]
+      elif $byte < 192 then .[-1] |= . * 64 + $byte - 128
+      else . + [$byte % if $byte < 224 then 32 elif $byte < 240 then 16 else 8 end] end)
+  | implode);
+
+# The types of the parent, children, dependencies and followers that a key of a type, a task or a group names.
 def related($path):
-  if $path | test("^(t|n|g/j|e|groups)/|^steps/[^/]+/s/") | not then empty
+  if $path == "o/settings" then .value | @base64d | fromjson | .["whenEnded.failed", "whenEnded.cancelled"] | strings | unescaped
+  elif $path | test("^(t|n|g/j|e|groups)/|^steps/[^/]+/s/") | not then empty
   else .value | @base64d | split("\n")[0] // "{}" | fromjson
     | if type == "array" then .[] else (., .history) | (.parent, .child, .after[]?) end
     | .type? // empty

@@ -20,7 +20,7 @@ done
 old=$1 new=$2 types=("${@:3}") prefixes=()
 [ "$old" != "$new" ] || refuse "OLD and NEW are the same: give an empty store as NEW"
 # Two slashes end a name, so "task/mail//" covers neither mail-daily nor mail/eu.
-for type in "${types[@]}"; do prefixes+=("task/$type//" "task/$type/tx.send//"); done
+for type in "${types[@]}"; do prefixes+=("task/$type//" "task/$type/tx.send//" "task/$type/tx.submit//"); done
 
 check=$(dirname -- "${BASH_SOURCE[0]}")/check.jq
 [ -r "$check" ] || refuse "cannot read $check: keep check.jq in the directory of split.sh"

@@ -5,6 +5,7 @@ import { cpSync, globSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import pg from "pg";
 import { connect as connectPostgres } from "../../../src/backends/postgres/index.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import { connect } from "../../../src/index.ts";
@@ -290,6 +291,41 @@ for (const [kind, { skip, connect: open, start }] of Object.entries(KINDS)) {
     assert.match((await split([from.url, to.url, "mail"])).stderr, /mail has rows in the inbox/);
   });
 }
+
+test("relays move with their type, and a type is not separated from its follower", {
+  skip: KINDS.PostgreSQL.skip,
+}, async (t) => {
+  const { split } = scripts(t);
+  const [from, to] = [await KINDS.PostgreSQL.start(t), await KINDS.members.start(t)];
+  const alert = "alert/ü €😀 (50%)";
+  {
+    await using q = await KINDS.PostgreSQL.connect(from.url);
+    const digest = q.tasks.type("digest", { whenEnded: { failed: alert } });
+    {
+      await using _ = digest.work(() => "sent");
+      await (await digest.submit([])).result(WAIT);
+    }
+    await q.tasks.type(alert).submit(null);
+    const client = new pg.Client(from.url);
+    await client.connect();
+    await client.query("BEGIN");
+    const debounce = { key: "ada", windowMs: 10, collect: { maxItems: 10 } };
+    const relay = await q.inTransaction(client).submit(digest, ["liked"], { debounce });
+    await client.query("COMMIT");
+    await client.end();
+    await eventually("the relay has left the inbox", async () => {
+      assert.equal((await contents(q)).has(`task/digest/tx.submit//t/${relay.id}`), true);
+    });
+  }
+  const refused = await split([from.url, to.url, "digest"]);
+  assert.ok(refused.stderr.endsWith(`${related(alert, "digest")}\n`), refused.stderr);
+  const { code, stderr } = await split([from.url, to.url, "digest", alert]);
+  assert.equal(code, 0, stderr);
+  await using fresh = await KINDS.members.connect(to.url);
+  const inputs = [];
+  await using _ = fresh.tasks.type("digest").work((input) => void inputs.push(input));
+  await eventually("the digest has run", () => assert.deepEqual(inputs, [["liked"]]));
+});
 
 test("the script stops at the first error, and prints a remedy that works", { skip: missing(JQ) }, async (t) => {
   const { connect: open, start } = KINDS.members;
