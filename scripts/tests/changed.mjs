@@ -17,6 +17,7 @@ const READERS = [
   [/\.md$/, "test/manual/line-length.test.ts"],
   [/\.md$/, "test/manual/snippets.slow.test.ts"],
   [/^src\//, "test/simulation/mutation/mutants.test.ts"],
+  [/^src\/.*-codes\.ts$/, "scripts/tables/tables.test.mjs"],
   [/\.test\.\w+$/, "scripts/tests/suites.test.mjs"],
   [/\.test\.\w+$|^README\.md$|^test\/passes\.tsv$/, "scripts/ci/runs.test.mjs"],
 ];
