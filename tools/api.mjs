@@ -51,8 +51,6 @@ const INTERNAL_TYPES = [
   "MessageArguments",
   "MessageName",
   "MessageValue",
-  "DirectOptions",
-  "RelayedOptions",
 ];
 
 const application = await Application.bootstrap({

@@ -1,6 +1,7 @@
 // The tables of metrics, from the client's instruments and from what a member exports.
 import { LOCK_WAIT, OBSERVED, QUEUE_TIME, RUN_TIME } from "../../src/client/telemetry/instruments.ts";
 import { prometheusName } from "../../src/integrations/monitoring/exposition.ts";
+import { STEP_TIME } from "../../src/integrations/monitoring/step-durations.ts";
 import { ClusterView } from "../../src/server/member/cluster-view.ts";
 import { createServerMetrics } from "../../src/server/member/server-metrics.ts";
 import { withServer } from "../../src/server/member/testing/harness.ts";
@@ -12,7 +13,7 @@ const PREFIX = /^(etcd_(network_snapshot|debugging_mvcc|[a-z]+)|grpc_server|[a-z
 const byText = (a, b) => a.localeCompare(b, "en");
 
 function clientTable() {
-  const histograms = [LOCK_WAIT, QUEUE_TIME, RUN_TIME].map((each) => [
+  const histograms = [LOCK_WAIT, QUEUE_TIME, RUN_TIME, STEP_TIME].map((each) => [
     each.name,
     { ...each, type: "histogram", unit: "s" },
   ]);
@@ -20,7 +21,7 @@ function clientTable() {
     .sort(([a], [b]) => byText(a, b))
     .map(([name, { type, unit, description }]) => [
       code(prometheusName(name, type, unit)),
-      code(name),
+      name === STEP_TIME.name ? "none" : code(name),
       type,
       description,
     ]);

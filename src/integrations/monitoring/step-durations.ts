@@ -5,7 +5,7 @@ import { RUN_TIME, type Timing } from "../../client/telemetry/instruments.ts";
 import { timingSink } from "./exposition.ts";
 
 const MAX_STEPS = 20;
-const STEP_TIME: Timing = {
+export const STEP_TIME: Timing = {
   name: "quorate.step.duration",
   description: "Time of one attempt of a step's function",
   buckets: RUN_TIME.buckets,
