@@ -88,7 +88,7 @@ async function latestFinished(
       found.push(...page.tasks);
       if (page.sortedBy === "id") sortedBy = "id";
       limit = page.cursor === null ? 0 : limit - page.tasks.length;
-      cursor = page.cursor as string | null;
+      cursor = page.cursor;
     }
   }
   return { latest: found.sort((a, b) => (b.finishedAt ?? 0) - (a.finishedAt ?? 0)).slice(0, SAMPLE), sortedBy };

@@ -41,7 +41,7 @@ export function testFrontEnds(startStore, browsers?) {
     const { url } = stack.adopt(await serveDashboard(listen, { client: observer }), (each) => each.close());
     const { page, problems } = await browsers.openPage(stack.use(await browsers.launchBrowser()), url);
     stack.defer(() => assert.deepEqual(problems, []));
-    visit = (parameters) => page.goto(`${url}#/tasks?${new URLSearchParams(parameters)}`).then(() => page);
+    visit = (parameters) => page.goto(`${url}#/tasks?${new URLSearchParams(parameters).toString()}`).then(() => page);
   });
   after(() => stack.disposeAsync());
   const task = (...args) => succeeds(["task", ...args], env);

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { snooze } from "../../../../src/core.ts";
+import { GrpcStatus, QuorateError } from "../../../../src/errors.ts";
 import { setUp } from "../../../workflows/fixture.ts";
 import { addClient, countKeysRead } from "../../program.ts";
 
@@ -105,6 +106,17 @@ test("the last unfinished one of many dependencies is named, and then the missin
   await run(worker.drain());
   await run(parts.handle("79").result());
   assert.equal((await holdOf("sum")).cause, "noWorker");
+});
+
+test("a role that may not read a dependency still gets the status", async () => {
+  const { q, run, submit, holdOf } = serve({});
+  await submit("sum", { after: [await run(q.tasks.type("secret").submit(null))] });
+  const txn = q.store.txn.bind(q.store);
+  q.store.txn = (request, options) =>
+    request.success.some((op) => op.request.key?.startsWith("task/secret/"))
+      ? Promise.reject(new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "permission denied"))
+      : txn(request, options);
+  assert.deepEqual(await holdOf("sum"), { cause: "dependencies", tasks: [], ahead: 0, isLowerBound: true });
 });
 
 test("a list and a page have the times of each task's status, in every stage", async () => {

@@ -65,6 +65,17 @@ test("the sample is the latest 200 tasks, and the note says what is left out", a
   assert.match(note, /latest 200 finished tasks.*without a row: 100/);
 });
 
+test("a task whose steps do not fit in the bytes that are read is left out, and the note says so", async () => {
+  const { finish, read } = serve("large", async (_, task) => {
+    for (const at of range(1, 12)) await task.step(`page ${at}`, () => "x".repeat(1_000_000));
+    throw new Error("a failed task keeps its results");
+  });
+  await finish([1, 2, 3]);
+  const { sample, steps, note } = await read();
+  assert.deepEqual([sample.tasks, sample.skipped, steps[0].count], [2, 1, 24]);
+  assert.match(note, /leaves out 1 .* 32 MiB/);
+});
+
 test("the histogram exists only on request, counts no replay, and names at most 20 steps of a type", async () => {
   const { world, q, finish } = serve("timed", async (n, task, sleep) => {
     await task.step(`charge ${n}`, () => sleep(2_000));
