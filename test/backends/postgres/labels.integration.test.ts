@@ -76,6 +76,18 @@ describe("labels on PostgreSQL", { skip: missing(POSTGRES), timeout: 600_000 }, 
     await assert.rejects(sending.status(), { code: "TASK_UNKNOWN" });
   });
 
+  test("a cancellation and each removal wait for a slow inbox as long as the client's timeoutMs allows", async (t) => {
+    const { q, schema, connection } = await openSchema(t, server.connectionString);
+    const type = q.tasks.type("reminder");
+    const handle = await type.submit(null);
+    await handle.cancel();
+    const other = await connection();
+    await other.query(`BEGIN; LOCK TABLE ${schema}.inbox`);
+    const released = other.query("SELECT pg_sleep(5.5); COMMIT");
+    const results = await Promise.all([handle.remove(), type.cancelAll(), type.purge({ state: "done" }), released]);
+    assert.deepEqual(results.slice(0, 3), [true, 0, 0]);
+  });
+
   test("a cancellation across 300 types makes few calls, and finds each type", async (t) => {
     const { q } = await openSchema(t, server.connectionString);
     const names = Array.from({ length: 300 }, (_, n) => `${["t", "t/", "t-", "é"][n % 4]}${n}`);

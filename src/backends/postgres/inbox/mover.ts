@@ -136,7 +136,7 @@ export class Mover implements TaskInbox {
     const { clock } = store;
     using ctx = new OperationContext(
       clock,
-      { timeoutMs: TIMEOUT_MS, ...options, label: "reading the inbox" },
+      { timeoutMs: Math.max(TIMEOUT_MS, store.timeoutMs), ...options, label: "reading the inbox" },
       lifetime,
     );
     for (const until = clock.now() + CATCH_UP_MS; ;) {

@@ -272,6 +272,10 @@ export class PostgresStore implements ObservedStore {
     return this.#lifetime;
   }
 
+  get timeoutMs(): number {
+    return this.#settings.timeoutMs;
+  }
+
   get pollMs(): number {
     return this.#settings.pollMs;
   }
