@@ -4,7 +4,7 @@ import { createHash } from "node:crypto";
 import type { KeyValue, Quorate } from "../../src/core.ts";
 import { completions } from "./scenarios/completions.ts";
 import { coordination } from "./scenarios/coordination.ts";
-import { copiedErrors } from "./scenarios/copied-errors.ts";
+import { copiedErrors, largeChildErrors } from "./scenarios/copied-errors.ts";
 import { dependencyOutcomes, settledOutcomes } from "./scenarios/dependency-outcomes.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
@@ -56,6 +56,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "large-steps": largeSteps,
   ...rewinds,
   "copied-errors": copiedErrors,
+  "large-child-errors": largeChildErrors,
   "ended-backoff": endedBackoff,
   "failing-steps": failingSteps,
   "kept-steps": keptSteps,
