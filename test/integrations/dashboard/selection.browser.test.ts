@@ -95,6 +95,20 @@ describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM
     await counted.result();
   });
 
+  it("names the remedy if the counted tasks do not fit in one request", async () => {
+    const type = d.q.tasks.type("many");
+    await type.submitAll(Array.from({ length: 60 }, (_, input) => ({ input })));
+    await page.goto(`${d.url}#/tasks?type=many`);
+    await page.getByRole("button", { name: "Count all matches" }).click();
+    await page.route("**/orderTasks", (route) => route.fulfill({ status: 413, body: "too large" }), { times: 1 });
+    await act("Cancel 60 tasks");
+    await see("Nothing was changed, because one request could not order 60 tasks");
+    await see("use the command quorate task with --all");
+    assert.equal(await type.count({ state: "waiting" }), 60);
+    await page.keyboard.press("Escape");
+    problems.splice(0, problems.length, ...problems.filter((problem) => !problem.includes("413")));
+  });
+
   it("cancels a selected parent before its child, and reports no failure for that child", async () => {
     const type = d.q.tasks.define("family", async (isParent, task) =>
       isParent ? await task.call("child", type, false) : await task.receive("never"),

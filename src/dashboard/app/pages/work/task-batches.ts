@@ -1,6 +1,6 @@
 /** Asks the server for the order of a bulk action, so that no task fails or runs because another has changed before it. */
 import type { BulkOperation, Matches } from "../../../server/routes/task-matches.ts";
-import { formatCount, get } from "../../components/index.ts";
+import { ApiError, formatCount, get } from "../../components/index.ts";
 
 interface Listed {
   readonly type: string;
@@ -9,17 +9,11 @@ interface Listed {
 }
 
 export const BATCH = 50;
-/** Their IDs fit in one request. */
-const MAX_ORDERED = 100_000;
 
 export async function inBatches<Task extends Listed>(
   operation: BulkOperation,
   tasks: readonly Task[],
 ): Promise<Task[][]> {
-  if (tasks.length > MAX_ORDERED) {
-    const remedy = "narrow the filter, or use the command quorate task with --all";
-    throw new Error(`the dashboard can order at most ${formatCount(MAX_ORDERED)} tasks: ${remedy}`);
-  }
   const byName = new Map<string, Task>();
   const stages = new Map<string, Omit<Listed, "id"> & { readonly ids: string[] }>();
   for (const task of tasks) {
@@ -29,7 +23,15 @@ export async function inBatches<Task extends Listed>(
     group.ids.push(id);
     stages.set(`${stage} ${type}`, group);
   }
-  const batches = await get("orderTasks", { operation, stages: [...stages.values()] });
+  const batches = await get("orderTasks", { operation, stages: [...stages.values()] }).catch((error: unknown) => {
+    // The server, its framework and a proxy each limit the size and the time of a request.
+    const mayBeTooMany = error instanceof ApiError && (error.status === 413 || error.code === "TIMEOUT");
+    if (!mayBeTooMany || tasks.length <= BATCH) throw error;
+    throw new Error(
+      `Nothing was changed, because one request could not order ${formatCount(tasks.length)} tasks (${error.message}). ` +
+        "Narrow the filter, or use the command quorate task with --all.",
+    );
+  });
   return batches.map(({ type, ids }) => ids.flatMap((id) => byName.get(JSON.stringify([type, id])) ?? []));
 }
 
