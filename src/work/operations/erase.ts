@@ -53,7 +53,7 @@ export async function erase(store: Store, typeOf: TypeOf, options: TaskEraseOpti
   const selected = (): CallOptions & { labels: TaskLabels } => ({ ...ctx.callOptions(), labels });
   const types = await Array.fromAsync(readableNames(store, "task", ctx), (name) => typeOf(name).childType.typeContext);
   const releaseFollowers = await holdFollowers(store, types, { labels, waitMs }, ctx);
-  const deadline = store.clock.now() + waitMs;
+  let deadline: number | undefined;
   let checkedAt: number;
   // Cancels again in each round, because a task can submit others before it ends.
   for (;;) {
@@ -63,6 +63,8 @@ export async function erase(store: Store, typeOf: TypeOf, options: TaskEraseOpti
       checkedAt = await readRevision(store, typeOf, ctx);
       if (!(await startCleanups(all.list({ ...selected(), state: "failed" }), typeOf, ctx))) break;
     } else {
+      // The cancellation of many tasks can itself take longer than the wait.
+      deadline ??= store.clock.now() + waitMs;
       if (store.clock.now() >= deadline) throw stillUnfinished(unfinished, waitMs);
       onWait?.(unfinished);
       await ctx.sleep(CHECK_MS);

@@ -69,6 +69,23 @@ test("deletes nothing if a cancelled task does not end within waitMs", async () 
   assert.deepEqual([[...new Set(waits)], await found(ann)], [[1], ["stuck a"]]);
 });
 
+test("waitMs begins once the tasks are cancelled", async (t) => {
+  const { world, run, q, start } = labelled();
+  const sleep = (ms) => new Promise((resolve) => q.store.clock.after(ms, resolve));
+  const handler = async (_, task) => {
+    task.onCancel("close", () => sleep(1_000));
+    await task.sleep("trial", HOUR);
+  };
+  await run(start("trial", handler).submit(null, { labels: ann }));
+  await world.advance(5_000);
+  const cancelAll = Reflect.get(AllTypes.prototype, "cancelAll");
+  t.mock.method(AllTypes.prototype, "cancelAll").mock.mockImplementationOnce(async function (...args) {
+    await sleep(3_000);
+    return await cancelAll.apply(this, args);
+  });
+  assert.equal(await run(q.tasks.erase({ labels: ann, waitMs: 2_000 })), 1);
+});
+
 test("keeps a workflow that fails between the check of cleanups and the deletion", async (t) => {
   const { run, q, account, cleaned, found, submit } = withAccounts();
   await submit(["bare"]);
