@@ -10,7 +10,7 @@ import type { ConsumerParts } from "./delivery/consumer-options.ts";
 import type { PrefetchWindow } from "./delivery/prefetch-window.ts";
 import { EagerConsumer, type EagerConsumerOptions } from "./eager/eager-consumer.ts";
 import type { Partitions } from "./fleet/partitions.ts";
-import { RegistryEntry } from "./fleet/registry-entry.ts";
+import { RegistryEntry, settingsSuffix } from "./fleet/registry-entry.ts";
 import { RosterWriter } from "./fleet/roster-writer.ts";
 import type { PauseState } from "./store/pause.ts";
 
@@ -40,7 +40,8 @@ export class Registration {
   constructor(options: RegistrationOptions, session: Session, receiver: Receiver) {
     const { queue, partitions } = options;
     const { layout, limit, tickets, sharedSlots } = queue;
-    const consumerId = `${session.id.toString(16)}.${session.nextNumber()}`;
+    const suffix = queue.settings === undefined ? "" : settingsSuffix(queue.settings.encoded);
+    const consumerId = `${session.id.toString(16)}.${session.nextNumber()}${suffix}`;
     const batcher = sharedBatcher(queue.sessions.store, session, layout.writers);
     const help = new RosterWriter(batcher, layout, partitions.roster, consumerId);
     const limited = limit && new LimitedClaims(limit, { batcher, layout, partitions, help });

@@ -6,6 +6,7 @@
 import { BACKGROUND_CALLER } from "../../../client/context/caller.ts";
 import { getPrefixOp, resultsOf } from "../../../client/kv/multi-read.ts";
 import { comparison, deleteOp, prefixEnd, putOp } from "../../../client/kv/requests.ts";
+import { murmur3 } from "../../../client/placement/murmur3.ts";
 import { MAX_WEIGHT } from "../../../client/placement/placement.ts";
 import type { TxnBatcher } from "../../../client/session/txn-batcher.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
@@ -31,6 +32,11 @@ export interface AnnouncedSettings {
   readonly encoded: string;
   /** Whether they also become the type's record, if it has no other worker. */
   readonly offersRecord: boolean;
+}
+
+/** Ends a task worker's ID, so that a peer with the same settings need not read its registration. */
+export function settingsSuffix(encoded: string): ByteString {
+  return `.s${(murmur3(encoded, 0) >>> 0).toString(36)}`;
 }
 
 export class RegistryEntry {

@@ -2,7 +2,7 @@
  * Compares a worker's settings with those of the other workers of its type (`settings-keeper.ts`).
  *
  * It reads the whole registry when this worker registers. While all workers have the same settings, it then reads only
- * the registration of each worker that joins.
+ * the registration of a worker that joins, and only if that worker's ID does not end with the hash of these settings.
  */
 
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
@@ -10,7 +10,9 @@ import { getPrefixOp, readKeys } from "../../../../client/kv/multi-read.ts";
 import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
 import type { FleetView } from "../../../queue/fleet/fleet-view.ts";
+import { settingsSuffix } from "../../../queue/fleet/registry-entry.ts";
 import { CheckLoop } from "../../store/check-loop.ts";
+import { encodeSettings } from "../../store/options/type-settings.ts";
 import type { Service } from "../../store/service.ts";
 import type { TaskWorkerParts } from "../shared/worker-parts.ts";
 import { SETTLED_MS, SettingsKeeper } from "./settings-keeper.ts";
@@ -23,6 +25,7 @@ export class PeerCheck implements Service {
   readonly #fleet: FleetView;
   readonly #keeper: SettingsKeeper;
   readonly #loop: CheckLoop;
+  readonly #suffix: ByteString;
   /** This worker's ID when it last found nothing to do in the whole registry. */
   #checkedAs: ByteString | undefined;
   /** The IDs of the workers that have been compared. */
@@ -33,6 +36,7 @@ export class PeerCheck implements Service {
     this.#parts = parts;
     this.#fleet = fleet;
     this.#keeper = new SettingsKeeper(parts.typeContext, parts.settings);
+    this.#suffix = settingsSuffix(encodeSettings(parts.settings));
     const action = "check the settings of the other workers";
     this.#loop = new CheckLoop(parts.typeContext, action, (_, ctx) => this.#check(ctx), { isBackground: true });
   }
@@ -51,7 +55,7 @@ export class PeerCheck implements Service {
   }
 
   #joined(): ByteString[] {
-    return this.#fleet.members.map(({ id }) => id).filter((id) => !this.#checked.has(id));
+    return this.#fleet.members.map(({ id }) => id).filter((id) => !this.#checked.has(id) && !id.endsWith(this.#suffix));
   }
 
   async #check(ctx: OperationContext): Promise<boolean> {

@@ -7,9 +7,11 @@ import { describeNamed } from "../../../../client/kv/names.ts";
 import { comparison, putOp, rangeRequest } from "../../../../client/kv/requests.ts";
 import { withoutIds } from "../../../../client/telemetry/attributes.ts";
 import type { Scheduled } from "../../../../environment.ts";
+import { inBackground } from "../../../../shared/arguments/background.ts";
 import type { LeaseId } from "../../../../shared/wire/kv.ts";
 import { warnIfLasting } from "../../../handlers/retried-errors.ts";
 import { endsWithin } from "../../../handlers/shutdown.ts";
+import { commitShared } from "../../../storage/shared-commits.ts";
 import { addOutcomes, decodeActivity, type Outcomes, PERIODS, sumOf } from "../../format/task/activity.ts";
 import {
   addFailingStep,
@@ -90,7 +92,7 @@ export class ActivityRecorder {
     if (taken.size === 0 && takenSteps.length === 0) return;
     this.#pending = new Map();
     this.#pendingSteps = new Map();
-    using ctx = new OperationContext(store.clock, { timeoutMs });
+    using ctx = new OperationContext(store.clock, inBackground({ timeoutMs }));
     let granted: LeaseId | undefined;
     let isInFlight = false;
     try {
@@ -108,7 +110,8 @@ export class ActivityRecorder {
         const compare = [comparison(key, { modRevision: kv?.modRevision ?? 0 })];
         const success = [putOp(key, encodeJson(activity), lease)];
         isInFlight = true;
-        if ((await store.txn({ compare, success, failure: [] }, ctx.callOptions())).succeeded) return;
+        // A process that stops writes for all its types at once.
+        if (await commitShared(store, { request: { compare, success, failure: [] }, wakeKeys: [] }, ctx)) return;
         isInFlight = false;
       }
     } catch (error) {
