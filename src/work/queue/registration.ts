@@ -43,7 +43,9 @@ export class Registration {
     const suffix = queue.settings === undefined ? "" : settingsSuffix(queue.settings.encoded);
     const consumerId = `${session.id.toString(16)}.${session.nextNumber()}${suffix}`;
     const batcher = sharedBatcher(queue.sessions.store, session, layout.writers);
-    const help = new RosterWriter(batcher, layout, partitions.roster, consumerId);
+    // A queue's consumer is full whenever it has prefetched enough, and tickets have their own ranking.
+    const usesPasses = queue.settings !== undefined && tickets === undefined;
+    const help = new RosterWriter(batcher, layout, partitions, consumerId, usesPasses);
     const limited = limit && new LimitedClaims(limit, { batcher, layout, partitions, help });
     this.#options = options;
     this.#receiver = receiver;

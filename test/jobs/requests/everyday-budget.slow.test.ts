@@ -86,7 +86,7 @@ test("at 100 tasks a second on four workers, a task stays within its budgets", a
   const load = new Load(2);
   const workers = [1, 2, 3, 4].map(() => load.worker());
   await load.submit(100);
-  const budgets = { writes: 3.1, reads: 2.4, keysRead: 5.7, watchResponses: 4.1, timerWakeUps: 1.7 };
+  const budgets = { writes: 3.25, reads: 1.5, keysRead: 4, watchResponses: 4.8, timerWakeUps: 1.4 };
   await load.assertBudgets(t, 400, () => load.submit(400), budgets);
   await load.advance(500);
   assert.equal(workers.flat().length, 500);

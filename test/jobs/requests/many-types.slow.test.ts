@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
+import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import { addClient } from "../program.ts";
 
 const PROCESSES = 4;
@@ -10,8 +11,8 @@ const PROCESSES = 4;
  * idle second are for one process. A task and the replacement of one process are for all of them.
  */
 const BUDGETS = {
-  1: { start: [13, 140, 8], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [35, 130, 12] },
-  100: { start: [440, 1_400, 300], "idle second": [1.2, 5, 0], task: [7, 125, 0], deploy: [950, 3_400, 300] },
+  1: { start: [13, 140, 8], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [32, 130, 16] },
+  100: { start: [440, 1_400, 300], "idle second": [1.2, 5, 0], task: [7, 125, 0], deploy: [500, 2_600, 300] },
 };
 
 const rangesOf = ({ compare, success }) =>
@@ -107,4 +108,16 @@ test("a starting process finds backlogs of every size, and lists only the partit
     sizes.map((_, type) => started.filter((each) => each === type).length),
     sizes,
   );
+});
+
+test("a process that stops records the activity of all its types in one commit", async () => {
+  const { world, launch, submit } = application(20);
+  const q = launch();
+  for (let type = 0; type < 20; type++) await submit(type, null);
+  await world.advance(1_000);
+  await world.runUntil(q.close());
+  const { store } = addClient(world);
+  const { kvs } = await world.runUntil(store.range(rangeRequest("task/", { rangeEnd: "task0" })));
+  const revisions = kvs.filter(({ key }) => key.endsWith("//activity")).map(({ modRevision }) => modRevision);
+  assert.deepEqual([revisions.length, new Set(revisions).size], [20, 1]);
 });

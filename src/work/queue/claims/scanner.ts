@@ -342,7 +342,8 @@ export class Scanner {
     if (partitions.pendingPoll !== null) return true;
     if (partitions.roster.rank === null || this.#rotation.sweep !== null) return false;
     const [first] = partitions.selectForScan(this.#store.clock.now());
-    return first === undefined ? this.hasDueMessages : !partitions.isOwn(first) && !this.#skipsCensus;
+    if (first === undefined) return this.hasDueMessages;
+    return !partitions.isOwn(first) && !partitions.isPassed(first) && !this.#skipsCensus;
   }
 
   get #expectsNothing(): boolean {

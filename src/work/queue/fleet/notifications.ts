@@ -214,8 +214,8 @@ export class Notifications {
         partitions.roster.recordCall(tier, kv.modRevision, now, !isListing && prevKv === null);
       }
     }
-    const enrolled = [...kvs.keys()].filter((key) => key.startsWith(enrolments));
-    partitions.roster.setEnrolled(new Set(enrolled.map((key) => key.slice(enrolments.length))));
+    const enrolled = [...kvs.values()].filter(({ key }) => key.startsWith(enrolments));
+    partitions.roster.setEnrolled(new Map(enrolled.map(({ key, value }) => [key.slice(enrolments.length), value])));
     this.#onRosterChange();
     // A consumer that is not idle may now have to call for help.
     if (isListing || rank !== partitions.roster.rank || !partitions.areClean) return true;

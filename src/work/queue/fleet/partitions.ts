@@ -6,6 +6,8 @@
  * A wake-up carries the names of the new messages. If no other scan is pending, the consumer claims these messages
  * immediately and scans afterwards. Once it is enrolled (`roster.ts`), it leaves that scan to the deputies and to polls.
  *
+ * A task worker that is full passes its dirty partitions on (`passes.ts`), which ends the recipient's grace period.
+ *
  * Rendezvous hashing assigns each partition to one consumer, so that consumers do not compete for the same messages.
  * Ownership is a hint, not a lock: an idle consumer steals from any partition, and claims ensure exclusivity.
  */
@@ -14,6 +16,7 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { GRACE_MS } from "./delays.ts";
 import type { Emptiness } from "./emptiness.ts";
 import type { FleetView } from "./fleet-view.ts";
+import { type Pass, Passes, routeIn } from "./passes.ts";
 import type { Roster } from "./roster.ts";
 import type { Sampler } from "./sample.ts";
 
@@ -24,6 +27,7 @@ export interface IdlePartitions {
 }
 
 interface PartitionState {
+  readonly index: number;
   dirtySince: number | null;
   /** The revision of the wake-up or poll that made the partition dirty, or 0 if it has no grace period. */
   firstRevision: number;
@@ -59,6 +63,7 @@ export class Partitions {
   /** Adds reads to every scan and poll. */
   sampler: Sampler | undefined;
   readonly #partitions: readonly PartitionState[];
+  readonly #passes = new Passes();
   #needsLinearizableScan = true;
   /** The announced messages, which all have the same revision. */
   #arrivals: Arrival[] = [];
@@ -68,7 +73,8 @@ export class Partitions {
     this.emptiness = emptiness;
     this.roster = fleet.roster;
     fleet.onChange((changedAt) => this.#assign(changedAt));
-    this.#partitions = Array.from({ length: count }, () => ({
+    this.#partitions = Array.from({ length: count }, (_, index) => ({
+      index,
       dirtySince: now - GRACE_MS,
       firstRevision: 0,
       revision: 0,
@@ -156,13 +162,19 @@ export class Partitions {
 
   /**
    * Records a wake-up and marks the partition dirty.
-   * @param names space-separated names of the messages added at this revision; the list may be incomplete
+   * @param names space-separated names of the messages added at this revision, which may be incomplete, or a route
    * @param mayBeLate whether a later wake-up may have overtaken this one
    */
   wake(index: number, revision: number, now: number, names: ByteString, mayBeLate = false): void {
     const partition = this.#partitions[index];
     if (partition === undefined) return;
-    if (names !== "" && partition.own && partition.dirtySince === null && this.#isIdleExceptAt(revision)) {
+    const route = routeIn(names);
+    if (partition.own && route === undefined) this.#passes.onWoken(index, revision);
+    else if (partition.own && route?.length === 0) this.#passes.onReturned(now);
+    else if (!partition.own && route?.[0] === this.roster.rank)
+      this.#passes.onReceived(index, revision, route.slice(1));
+    const isAnnounced = names !== "" && route === undefined;
+    if (isAnnounced && partition.own && partition.dirtySince === null && this.#isIdleExceptAt(revision)) {
       for (const name of names.split(" ")) this.#arrivals.push({ partition: index, name, revision });
     } else if (partition.own && this.#arrivals[0]?.revision !== revision) {
       // The later message may be more urgent than the announced ones.
@@ -174,6 +186,16 @@ export class Partitions {
     if (partition.dirtySince !== null) return;
     partition.dirtySince = now;
     partition.firstRevision = revision;
+  }
+
+  /** Returns the passes to write when this consumer cannot claim. It returns each only once. */
+  takePasses(now: number): readonly Pass[] {
+    return this.#passes.take((index) => (this.ignoresOwners ? [] : this.roster.routeFor(index, now)), now);
+  }
+
+  /** Whether the partition's owner is full, and has left it to this consumer. */
+  isPassed(index: number): boolean {
+    return this.#passes.isReceived(index);
   }
 
   /** Marks all partitions for an immediate scan, because they may have messages that no wake-up announced. */
@@ -231,7 +253,7 @@ export class Partitions {
   leaveToOwner(index: number, createRevision: number, now: number): boolean {
     const partition = this.#partitions[index];
     if (partition === undefined || partition.own || partition.firstRevision === 0) return false;
-    if (createRevision <= partition.firstRevision) return false;
+    if (createRevision <= partition.firstRevision || this.isPassed(index)) return false;
     partition.dirtySince = now;
     partition.firstRevision = createRevision;
     return true;
@@ -263,7 +285,9 @@ export class Partitions {
    */
   markScanned(index: number, revision: number): void {
     const partition = this.#partitions[index];
-    if (partition !== undefined && partition.revision <= revision) partition.dirtySince = null;
+    const isClean = partition !== undefined && partition.revision <= revision;
+    if (isClean) partition.dirtySince = null;
+    this.#passes.onScanned(index, isClean ? Number.POSITIVE_INFINITY : revision);
   }
 
   /**
@@ -310,8 +334,8 @@ export class Partitions {
     return left.length === 0 ? null : Math.min(...left);
   }
 
-  #graceLeftMs({ dirtySince, firstRevision, own }: PartitionState, now: number): number {
-    if (firstRevision === 0) return 0;
+  #graceLeftMs({ index, dirtySince, firstRevision, own }: PartitionState, now: number): number {
+    if (firstRevision === 0 || this.isPassed(index)) return 0;
     return Math.max(0, (own ? GRACE_MS : this.roster.graceMs(now)) - (now - (dirtySince ?? now)));
   }
 }

@@ -1,4 +1,4 @@
-/** Writes a consumer's enrolment and its calls for help (`roster.ts`). Both are hints, so a failure only delays them. */
+/** Writes a consumer's enrolment, calls for help (`roster.ts`) and passes (`passes.ts`). All are hints, so a failure only delays them. */
 
 import { BACKGROUND_CALLER, type Caller } from "../../../client/context/caller.ts";
 import { comparison, putOp } from "../../../client/kv/requests.ts";
@@ -7,7 +7,9 @@ import type { ByteString, TxnRequest } from "../../../shared/wire/kv.ts";
 import { formatGuard } from "../store/format-version.ts";
 import type { Layout } from "../store/layout.ts";
 import { hasManyConsumers } from "./consumer-count.ts";
-import type { Roster } from "./roster.ts";
+import type { Partitions } from "./partitions.ts";
+import { encodeRoute } from "./passes.ts";
+import { type Roster, TAKES_PASSES } from "./roster.ts";
 
 /** The minimum time between two attempts to write one key. */
 const RETRY_MS = 1_000;
@@ -16,15 +18,25 @@ export class RosterWriter {
   readonly #batcher: TxnBatcher;
   readonly #layout: Layout;
   readonly #roster: Roster;
+  readonly #partitions: Partitions;
+  readonly #usesPasses: boolean;
   readonly #key: ByteString;
   readonly #retryAt = new Map<ByteString, number>();
   /** Resolves to the revision of the enrolment, or to null if it has failed. */
   #enrolment: Promise<number | null> | null = null;
 
-  constructor(batcher: TxnBatcher, layout: Layout, roster: Roster, consumerId: ByteString) {
+  constructor(
+    batcher: TxnBatcher,
+    layout: Layout,
+    partitions: Partitions,
+    consumerId: ByteString,
+    usesPasses: boolean,
+  ) {
     this.#batcher = batcher;
     this.#layout = layout;
-    this.#roster = roster;
+    this.#roster = partitions.roster;
+    this.#partitions = partitions;
+    this.#usesPasses = usesPasses;
     this.#key = `${layout.enrolments}${consumerId}`;
   }
 
@@ -39,7 +51,7 @@ export class RosterWriter {
 
   enrol(): void {
     if (this.#enrolment !== null || !this.#mayWrite(this.#key)) return;
-    const success = [putOp(this.#key, "", this.#batcher.session.id)];
+    const success = [putOp(this.#key, this.#usesPasses ? TAKES_PASSES : "", this.#batcher.session.id)];
     this.#enrolment = this.#write({ compare: [], success, failure: [] }, BACKGROUND_CALLER).then((revision) => {
       if (revision === null) this.#enrolment = null;
       return revision;
@@ -52,9 +64,16 @@ export class RosterWriter {
     if (revision !== null) await this.#batcher.discard(this.#key, revision);
   }
 
-  /** See `Roster.tiersWhenFull`. */
+  /** Passes the new messages on, and calls for help as `Roster.tiersWhenFull` decides. */
   onFull(): void {
     this.#call(this.#roster.tiersWhenFull(this.#now));
+    if (!this.#usesPasses) return;
+    for (const { partition, route } of this.#partitions.takePasses(this.#now)) {
+      const key = this.#layout.wake(partition);
+      const wakeUps = { wakeKeys: [key], wakeHint: { key, messageName: encodeRoute(route) } };
+      const request = { compare: [], success: [], failure: [] };
+      this.#batcher.add({ guard: formatGuard(this.#layout), request, ...wakeUps }).catch(() => undefined);
+    }
   }
 
   /** See `Roster.tiersAfterTakeover`. */

@@ -10,8 +10,13 @@
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { DELAYS, OFF_DUTY_GRACE_MS, SECOND_DEPUTY_GRACE_MS } from "./delays.ts";
+import type { Route } from "./passes.ts";
 
 const MIN_LARGE_FLEET = 4;
+/** The value of the enrolment of a consumer that takes passes (`passes.ts`). */
+export const TAKES_PASSES = "p";
+/** The most consumers that a pass visits. */
+const MAX_ROUTE = 3;
 const CALL_MS = 10_000;
 /** The grace periods suffice while a read takes no longer than this. */
 const PROMPT_READ_MS = 10;
@@ -34,7 +39,10 @@ export class Roster {
   rank: number | null = null;
   #consumerId = "";
   #members: readonly string[] = [];
-  #enrolled: ReadonlySet<ByteString> = new Set();
+  /** The values of the enrolments, by consumer. */
+  #enrolled: ReadonlyMap<ByteString, ByteString> = new Map();
+  /** The ranks of the other consumers that take passes. */
+  #recipients: Route = [];
   #lastTier = 0;
   readonly #calls = new Map<number, Call>();
   #lastReadMs = 0;
@@ -51,10 +59,11 @@ export class Roster {
     this.setEnrolled(this.#enrolled);
   }
 
-  setEnrolled(enrolled: ReadonlySet<ByteString>): void {
+  setEnrolled(enrolled: ReadonlyMap<ByteString, ByteString>): void {
     const ranked = this.#members.filter((id) => enrolled.has(id));
     const rank = ranked.indexOf(this.#consumerId);
     this.#enrolled = enrolled;
+    this.#recipients = ranked.flatMap((id, at) => (at !== rank && enrolled.get(id) === TAKES_PASSES ? [at] : []));
     this.#lastTier = tierOf(ranked.length - 1);
     this.rank = rank >= 0 ? rank : null;
   }
@@ -74,9 +83,17 @@ export class Roster {
     return now < (this.#calls.get(tier)?.endsAt ?? now);
   }
 
-  isOnDuty(now: number): boolean {
-    const tier = tierOf(this.rank ?? 0);
+  isOnDuty(now: number, rank: number = this.rank ?? 0): boolean {
+    const tier = tierOf(rank);
     return tier === 0 || this.#isCalled(tier, now);
+  }
+
+  /** Returns the ranks that a pass of this partition visits. Only consumers on duty watch the partitions of others. */
+  routeFor(partition: number, now: number): Route {
+    const onDuty = this.#recipients.filter((rank) => this.isOnDuty(now, rank));
+    // If all routes began with one rank, it would usually be full.
+    const first = partition % Math.max(1, onDuty.length);
+    return [...onDuty.slice(first), ...onDuty.slice(0, first)].slice(0, MAX_ROUTE);
   }
 
   /**
