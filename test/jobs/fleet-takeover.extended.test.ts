@@ -22,6 +22,7 @@ async function assertStarts(t, fleet, count, withinMs) {
   t.diagnostic(`the longest of ${count} waits took ${Math.max(...waits).toFixed()} ms`);
   assert.equal(waits.length, count);
   assert.ok(Math.max(...waits) <= withinMs, waits.join());
+  return waits;
 }
 
 /** Submits a short task to each partition. */
@@ -50,13 +51,16 @@ test("a burst spreads over workers that own no partition", async (t) => {
 
 test("any one frozen worker delays a task only by a grace period", async (t) => {
   const fleet = await fleetOf(5, 10);
+  const late = [];
   for (const { process } of fleet.workers) {
     process.pause();
     await visitPartitions(fleet, 70);
-    await assertStarts(t, fleet, 16, 50);
+    late.push(...(await assertStarts(t, fleet, 16, 110)).filter((ms) => ms > 50));
     process.resume();
     await fleet.advance(CALL_ENDED_MS);
   }
+  // If the first deputy owns a partition, its first task waits for the longer grace period of the second.
+  assert.ok(late.length <= 1, late.join());
 });
 
 for (const fault of ["pause", "kill"]) {
