@@ -62,6 +62,8 @@ scenario("a step that has failed its task is reported for five minutes", async (
   const worker = type.start().on("failed", () => undefined);
   await assert.rejects((await type.submit(null)).result());
   await worker[Symbol.asyncDispose]();
+  // A stopped worker writes its activity in the background.
+  await sleep(10);
   assert.match(await report(), /^Step charge of pay has failed 3 times/);
   await sleep(301_000);
   assert.equal(await report(), "");
