@@ -123,11 +123,12 @@ function withoutIsOnly(write) {
   return write.replace(',"isOnly":true', "").replace(/(\/archive\/\w+\/|:call:\w+:1 |"stepBytes":)\d+/g, "$1<size>");
 }
 
-/** Masks IDs, times and the number of a session's write, and shortens long values. */
+/** Masks IDs, times and what follows the session in a worker's ID, and shortens long values. */
 function masked(write) {
   return write
     .replace(/[\da-f]{14}[\da-z]{13}/g, "<ID>")
     .replace(/\b[\da-f]{12}\//g, "<time>/")
+    .replace(/( leased [\da-f]+\.\d+)\.s\w+$/, "$1") // 0.12 has no hash of the settings there.
     .replace(/( leased [\da-f]{16})\.\d+$/, "$1.<number>")
     .replace(/\b\d{12,13}\b/g, "0")
     .replace(',"hasErrorSpace":true', "") // 0.12 does not store it.
