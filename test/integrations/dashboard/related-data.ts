@@ -3,7 +3,9 @@
 /** The parent `job` returns if its input is true, and otherwise waits. */
 export async function startFamily(q, returns: boolean, name = "import") {
   const [rows, mails, reports] = ["row", "mail", "report"].map((suffix) => q.tasks.type(`${name}-${suffix}`));
-  const notify = q.tasks.define(`${name}-notify`, async (_, task) => void (await task.spawn("mail", mails, null)));
+  const notify = q.tasks.define(`${name}-notify`, async (_, task) => {
+    await task.spawn("mail", mails, null);
+  });
   const parent = q.tasks.define(name, async (_, task) => {
     await task.group(`rows of ${name}`, rows).add("all", () => [1, 2, 3].map((input) => ({ input })));
     await task.call("notify", notify, null);
