@@ -49,7 +49,7 @@ function mapWriter(id: string): Patch {
 }
 
 const STORED_ID = `
-import { Kv as RootKv } from "../client/kv/kv.ts";
+import { Kv as RootKv } from "../../client/kv/kv.ts";
 async function storedId(site, options) {
   const kv = RootKv.on(site.kv.store);
   const id = (await kv.get("site-id", options))?.value ?? site.newId();
