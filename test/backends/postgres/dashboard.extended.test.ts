@@ -107,6 +107,11 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
       { ...FAILED, type, id: "order-4105", kind: "step", name: "pay", occurrence: 1 },
       /has no steps/,
     );
+    const charged = { type, id: "order-4100" };
+    await check("getAffectedTasks", { operation: "remove", tasks: [charged] }, /"children":\[\].*"isPartial":false/);
+    await check("cancelDescendants", { ...charged, ...NOW, state: "done" }, /^null$/);
+    await check("countTasksByStage", { type, prefix: "order-4101" }, /"done":0,"cancelled":0,"failed":1/);
+    await check("getIncidentTasks", { type, kind: "postponed" }, /"tasks":\[\]/);
     await check("changeTask", { ...WAITING, type, id: "after-all", operation: "cancel" }, /^null$/);
     await check("countFailedTasks", { type }, /"count":2/);
     await check("retryFailedTasks", { ...NOW, type, prefix: "order-4101" }, /^1$/);
