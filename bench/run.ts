@@ -32,6 +32,7 @@ const programs = [
   "labels",
   "groups",
   "reactions",
+  "operations",
   "incidents",
   "brokers",
   "transactions",
