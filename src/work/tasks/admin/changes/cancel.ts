@@ -15,6 +15,7 @@ import { getPrefixOp, readKeys } from "../../../../client/kv/multi-read.ts";
 import { describeNamed } from "../../../../client/kv/names.ts";
 import { clusterContext } from "../../../../client/session/cluster-context.ts";
 import { outcomeUnknown } from "../../../../client/session/errors.ts";
+import { inBackground } from "../../../../shared/arguments/background.ts";
 import { warnIfLasting } from "../../../handlers/retried-errors.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import { taskUnknown } from "../../format/errors.ts";
@@ -89,11 +90,13 @@ export async function cancelTasks(
   confirm?: (task: StoredTask) => Promise<StoredTask | null>,
 ): ReturnType<typeof changeTasks> {
   const withSteps = new Set<string>();
+  // Each task's message is read for its history. In the background, these reads share requests.
+  using bulk = ids.length > 1 ? new OperationContext(typeContext.store.clock, inBackground(ctx.callOptions())) : null;
   const begin: TaskChange = (task) => {
     const { id, record, position, cancellation } = task;
     if (record.state !== "open" || !isSelected(task)) return null;
     if (position !== "claimed") {
-      if (!record.hasSteps) return finishCancelled(typeContext, task, ctx);
+      if (!record.hasSteps) return finishCancelled(typeContext, task, bulk ?? ctx);
       withSteps.add(id);
       if (cancellation !== undefined) return { compare: task.unchanged, success: [], wakeKeys: [] };
     }
