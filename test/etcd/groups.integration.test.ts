@@ -51,7 +51,7 @@ test("groups settle, yield their results, and are retried and cancelled", {
     (await Array.fromAsync(rows.results())).map(({ result }) => result),
     Array.from({ length: 75 }, (_, at) => 2 * at),
   );
-  await handle.cancel();
+  await handle.cancel({ allDescendants: true });
   assert.equal(await mail.count({ state: "cancelled" }), 1);
   await hasCounts({ done: 75, failed: 75, cancelled: 3 });
 });

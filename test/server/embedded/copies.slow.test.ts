@@ -5,7 +5,12 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 
-const library = await import("../../../src/index.ts");
+async function load(query = "") {
+  const entries = ["index", "core"].map((name) => import(import.meta.resolve(`../../../src/${name}.ts`) + query));
+  return Object.assign({}, ...(await Promise.all(entries)));
+}
+
+const library = await load();
 
 // A query makes Node load a module again, so passing it on to all imports loads a second copy of the library.
 registerHooks({
@@ -15,7 +20,7 @@ registerHooks({
       context,
     ),
 });
-const copy = await import(`${import.meta.resolve("../../../src/index.ts")}?copy`);
+const copy = await load("?copy");
 
 test("every exported error class matches its instances from another copy, and no others", () => {
   const names = Object.keys(library).filter((name) => library[name]?.prototype instanceof Error);
