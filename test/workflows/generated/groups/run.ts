@@ -84,7 +84,7 @@ export async function runGroupProgram(program: GroupProgram, seed: number, relea
   let isCancelled = false;
   for (const { kind, afterMs, downMs } of program.incidents) {
     await world.advance(afterMs);
-    if (kind === "cancel") isCancelled ||= await run(task.cancel({ keepSteps: true }));
+    if (kind === "cancel") isCancelled ||= await run(task.cancel({ keepSteps: true, allDescendants: true }));
     else if (kind === "abort") {
       const isSent = await run(task.send("abort", true)).catch(except("TASK_FINISHED"));
       if (isSent) times.abort ||= now();
