@@ -67,7 +67,8 @@ for (const [title, seeds, load, budgets] of [
   test(title, async (t) => {
     for (const seed of seeds) {
       const found = await measure(seed, load);
-      const text = `seed ${seed}: ${Object.entries(found).map(([name, value]) => ` ${name} ${value.toFixed(2)}`)}`;
+      const figures = Object.entries(found).map(([name, value]) => `${name} ${value.toFixed(2)}`);
+      const text = `seed ${seed}: ${figures.join(", ")}`;
       t.diagnostic(text);
       for (const [name, budget] of Object.entries(budgets)) assert.ok(found[name] <= budget, `${name}, ${text}`);
     }
