@@ -23,6 +23,7 @@ const sourceOf = (entry) => join(src, `${entry}.ts`);
 /** The packages that are not bundled. Only `serve`, `template` and quorate/nestjs load them. */
 const EXTERNAL = ["eta", "pino", "yaml", "@nestjs/common", "@nestjs/core"];
 const CLI_ENTRIES = ["cli/main", "cli/simulate/worker"];
+const SERVE_MODULES = ["command", "configure", "run"].map((name) => `cli/serve/${name}`);
 const BACKEND_ENTRIES = libraryEntries.filter((entry) => entry.startsWith("backends/"));
 if (BACKEND_ENTRIES.length === 0) throw new Error("no entry point is in src/backends: update bundle.mjs");
 
@@ -38,8 +39,7 @@ const USE_CASES = {
   launch: ["cli/serve/launch"],
   // Keeps a browser bundle of the hashing and load balancing algorithms small.
   placement: ["ring", "rendezvous", "jump", "balance/balancer"].map((name) => `client/placement/${name}`),
-  // `serve` shares that logger with `start()`, and would load the whole client for it.
-  server: ["server/member/member", "shared/arguments/data-dir-logger"],
+  server: ["server/member/member"],
 };
 
 /**
@@ -122,6 +122,7 @@ function chunked(format, dir) {
   let useCases;
   let usedByBackends;
   let usedByLibrary;
+  let usedByServe;
   const name = (id, graph) => {
     // Keep CommonJS entries out of shared chunks, because such an entry would export all internals of its chunk.
     if (format === "cjs" && graph.getModuleInfo(id).isEntry) return null;
@@ -132,6 +133,9 @@ function chunked(format, dir) {
     if (id.startsWith(join(src, "backends") + sep)) {
       throw new Error(`${id} would be loaded by "${labels[0]}": load backends with a dynamic import`);
     }
+    // Otherwise `serve` would load the whole client for a helper that it shares with `start()`.
+    usedByServe ??= imported(SERVE_MODULES, graph);
+    if (usedByServe.has(id) && labels.includes("client") && !labels.includes("server")) labels.push("server");
     // The client shares nearly the same modules with the CLI as with the server, and each further file costs time.
     if (labels.includes("client") && labels.some((label) => label === "cli" || label === "server")) {
       return [...new Set(["cli", ...labels, "server"])].join("-");
