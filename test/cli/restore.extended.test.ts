@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { createHash } from "node:crypto";
-import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
+import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, type TestContext, test } from "node:test";
@@ -55,8 +55,7 @@ test("fencing tokens keep increasing when a format 1 backup is restored twice, a
   let last = 5_000n + 10n ** 12n;
   const restoreInto = async (cluster: ClusterUnderTest): Promise<void> => {
     const { stderr } = await succeed(cluster, "restore", file);
-    assert.match(stderr, /^(quorate: warning: the file was saved by Quorate 0\.1.* --revision \d{16}\n)?$/);
-    assert.equal(stderr !== "", readFileSync(file, "utf8").includes('"format":1'));
+    assert.equal(stderr, "");
     await cluster.member(0).end("SIGKILL");
     cluster.member(0).start();
     await cluster.ready();
