@@ -25,13 +25,11 @@ export class Converter {
   readonly #levels: Level[] = [];
   readonly #survey: Survey;
   readonly #isPlain: boolean;
-  readonly #losesErrorData: boolean;
   readonly #classes: ClassRegistry | undefined;
 
-  constructor(found: Survey, { isPlain = false, losesErrorData = false, classes }: SurveyOptions) {
+  constructor(found: Survey, { isPlain = false, classes }: SurveyOptions) {
     this.#survey = found;
     this.#isPlain = isPlain;
-    this.#losesErrorData = losesErrorData;
     this.#classes = isPlain ? undefined : classes;
   }
 
@@ -111,8 +109,7 @@ export class Converter {
   }
 
   #error(error: object, getters: readonly string[] | null): object {
-    const isBare = this.#survey.bareErrors?.has(error) === true;
-    const fields = fieldsOfError(error, isBare, this.#classes, this.#losesErrorData);
+    const fields = fieldsOfError(error, this.#survey.bareErrors?.has(error) === true, this.#classes);
     // The error that is read has a stack of its own.
     const lost = new Set([...(getters ?? []), ...lostPartsOf(fields)].filter((name) => name !== "stack"));
     this.note.lost(missingIn(fields, [...lost]));

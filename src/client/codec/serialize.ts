@@ -7,14 +7,7 @@ import { isError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { ClassRegistry } from "../../shared/arguments/classes.ts";
 import { describe } from "../../shared/arguments/describe.ts";
-import {
-  CANNOT_BE_KEPT,
-  excessOf,
-  type Refusal,
-  type Survey,
-  type SurveyOptions,
-  survey,
-} from "../../shared/arguments/survey.ts";
+import { CANNOT_BE_KEPT, excessOf, type Refusal, type SurveyOptions, survey } from "../../shared/arguments/survey.ts";
 import { Converter } from "./converter.ts";
 import { applyNote, hasNote, NO_TYPES, noteText, type Reading, splitNote, type TypeNote } from "./type-note.ts";
 
@@ -76,15 +69,7 @@ export function typedValue(json: unknown, types: TypeNote | undefined, reading: 
 /** Never throws. `undefined` becomes null. */
 export function serialize(value: unknown, options: SurveyOptions): Serialized | Refusal {
   const found = survey(value, options);
-  const result = "problem" in found ? found : write(value, found, options);
-  // The responses of many failed requests, such as error pages, must not cost the value.
-  const canShrink = found.bareErrors !== undefined && options.losesErrorData !== true;
-  if (canShrink && "problem" in result && result.isTooLarge)
-    return serialize(value, { ...options, losesErrorData: true });
-  return result;
-}
-
-function write(value: unknown, found: Survey, options: SurveyOptions): Serialized | Refusal {
+  if ("problem" in found) return found;
   try {
     const converter = found.isJson ? undefined : new Converter(found, options);
     const json = JSON.stringify(converter === undefined ? value : (converter.convert(value) ?? null));

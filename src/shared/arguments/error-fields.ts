@@ -26,11 +26,8 @@ const LOST = Symbol("lost");
 
 type Fields = Record<string, unknown>;
 
-/**
- * @param isBare set if one of its enumerable fields cannot be kept. They are then all filtered.
- * @param losesData set to lose those fields instead, if `isBare` is set
- */
-export function fieldsOfError(error: object, isBare: boolean, classes?: ClassRegistry, losesData = false): Fields {
+/** @param isBare set if one of its enumerable fields cannot be kept */
+export function fieldsOfError(error: object, isBare: boolean, classes?: ClassRegistry): Fields {
   const { name, message, code, toJSON } = error as Fields;
   const own: unknown = isBare ? undefined : typeof toJSON === "function" ? toJSON.call(error, "") : error;
   const fields = {
@@ -39,11 +36,7 @@ export function fieldsOfError(error: object, isBare: boolean, classes?: ClassReg
     code: typeof code === "object" ? undefined : code,
     ...(typeof own === "object" && own),
   } as Fields;
-  const data = isBare ? dataFieldsOf(error) : [];
-  const isData = (key: string): boolean => !INNER.includes(key) && !isWithheld(key);
-  if (losesData) withLostParts(fields, data.filter(isData));
-  const filtered = new Set([...INNER.filter((key) => key in error), ...(losesData ? [] : data)]);
-  const inner = [...filtered].filter((key) => !Object.hasOwn(fields, key));
+  const inner = INNER.filter((key) => key in error && !Object.hasOwn(fields, key));
   const lost = lostPartsOf(error);
   return inner.length === 0
     ? fields
@@ -52,11 +45,6 @@ export function fieldsOfError(error: object, isBare: boolean, classes?: ClassReg
         inner.filter((key) => !lost.includes(key)),
         fields,
       );
-}
-
-function dataFieldsOf(error: object): string[] {
-  const isMethod = (name: string): boolean => typeof Object.getOwnPropertyDescriptor(error, name)?.value === "function";
-  return Object.keys(error).filter((name) => name !== "stack" && !isMethod(name));
 }
 
 /** Copies what an error references, without requests and credentials (`error-filters.ts`). */

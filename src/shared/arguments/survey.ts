@@ -37,14 +37,12 @@ export interface SurveyOptions {
   /** Whether its receiver expects the type that was given. A `Temporal` value that would become text is then refused. */
   readonly isInput?: boolean | undefined;
   readonly classes?: ClassRegistry | undefined;
-  /** Whether the `bareErrors` lose their other fields, to save space. */
-  readonly losesErrorData?: boolean | undefined;
 }
 
 export interface Survey {
   /** Whether `JSON.stringify` writes the value as it is. */
   readonly isJson: boolean;
-  /** The errors with a field that cannot be kept. Their other fields are filtered. */
+  /** The errors with a field that cannot be kept. Of their other fields, only the code and inner errors are stored. */
   readonly bareErrors: ReadonlySet<object> | undefined;
 }
 
@@ -54,8 +52,6 @@ export interface Refusal {
   readonly isTooLarge: boolean;
   /** Set if there is a better one than to give plain or less data. */
   readonly remedy?: string;
-  /** Those that were found before the limit was reached. */
-  readonly bareErrors?: Survey["bareErrors"];
 }
 
 export type Kind = "array" | "object" | "toJSON" | "boxed" | "Date" | "Map" | "Set" | "Error" | "bytes" | "opaque";
@@ -135,8 +131,7 @@ export function survey(value: unknown, options: SurveyOptions): Survey | Refusal
     found = walk.visit(value, "");
   }
   if (found === null) return walk;
-  const { bareErrors } = walk;
-  if (found.excess !== undefined) return { problem: found.excess, isTooLarge: true, ...(bareErrors && { bareErrors }) };
+  if (found.excess !== undefined) return { problem: found.excess, isTooLarge: true };
   const path = found.keys.reverse().map(accessor).join("");
   const shown = path.length > MAX_PATH_LENGTH ? `${path.slice(0, MAX_PATH_LENGTH)}…` : path;
   const place = path === "" ? `is ${found.part}` : `has ${found.part} at ${shown}`;
@@ -352,7 +347,7 @@ class Walk implements Survey {
     }
     this.#bytes = before;
     (this.bareErrors ??= new Set()).add(error);
-    return this.#fields(fieldsOfError(error, true, this.#classes, this.#options.losesErrorData));
+    return this.#fields(fieldsOfError(error, true, this.#classes));
   }
 
   #count(bytes: number): Finding | null {

@@ -147,31 +147,22 @@ test("a returned error keeps its cause, errors and issues, without requests, row
   assert.equal(copy(circular).message, "again");
 });
 
-test("a returned error with a field that cannot be kept has its other fields, without credentials", () => {
-  const failure = Object.assign(new Error("not found"), {
-    status: 404,
-    config: { headers: { authorization: "planted" } },
-    request: new Socket(),
-    response: { status: 404, headers: { "set-cookie": "planted" }, data: { reason: "gone" }, request: new Socket() },
-    stream: new Socket(),
-    toJSON: () => ({ url: "planted" }),
-  });
-  assert.doesNotMatch(encode(failure), /planted/);
-  for (const got of [copy(failure), copy(copy(failure))]) {
-    assert.deepEqual({ ...got }, { status: 404, response: { status: 404, headers: {}, data: { reason: "gone" } } });
-    assert.throws(() => got.stream, { code: "RESULT_NOT_STORED" });
-  }
-});
-
-test("the responses of returned errors are lost instead of making their value too large", () => {
-  // The survey's lower bound finds the first excess, and only the JSON shows the second.
-  for (const data of ["x".repeat(150_000), '"'.repeat(100_000)]) {
-    const failure = () =>
-      Object.assign(new Error("not found", { cause: "gone" }), { request: new Socket(), response: { data } });
-    assert.equal(copy([failure()])[0].response.data, data);
-    const got = copy(Array.from({ length: 100 }, failure));
-    assert.deepEqual([got.length, got[99].message, got[99].cause], [100, "not found", "gone"]);
-    assert.throws(() => got[99].response, { code: "RESULT_NOT_STORED" });
+test("a returned error with a field that cannot be kept stores neither its request nor its response", () => {
+  for (const data of ["planted".repeat(50_000), Buffer.from("planted")]) {
+    const failure = Object.assign(new Error("not found"), {
+      code: "ERR_BAD_REQUEST",
+      status: 404,
+      config: { headers: { authorization: "planted" } },
+      request: new Socket(),
+      response: { status: 404, data, request: new Socket() },
+      toJSON: () => ({ url: "planted" }),
+    });
+    assert.doesNotMatch(encode(failure), /planted/);
+    assert.ok(encode(failure).length < 200);
+    for (const got of [copy(failure), copy(copy(failure))]) {
+      assert.deepEqual({ ...got }, { code: "ERR_BAD_REQUEST" });
+      assert.equal(got.status === 404 ? got.response.data : got.message, "not found");
+    }
   }
 });
 

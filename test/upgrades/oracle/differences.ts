@@ -131,14 +131,6 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     part: "values",
-    scenario: /^axios AxiosError as (an input|a message|a \w+'s result)$/,
-    fact: /^(read (isAxiosError|status|response.*)|log it.*|spread it|pass it to pg)$/,
-    older: /^(undefined|code|\{.*)$/,
-    newer: /^(?!fails|throws|undefined)/,
-    changelog: "keeps its `status` and `response` although it has a request",
-  },
-  {
-    part: "values",
     scenario: /^Temporal (?!registered).* as (an input|a message)$/,
     fact: "arrival",
     older: "arrives",
