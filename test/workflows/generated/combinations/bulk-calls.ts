@@ -18,7 +18,7 @@ async function change(operator: Operator, type: TypeName, method: Method, filter
   const [before, start] = [await operator.list(selection, [type]), trial.now];
   if (method === "retryFailed") for (const task of before) operator.repair(task);
   const all = await operator.list({}, [type]);
-  const choice = method === "retryFailed" && { keepCheckpoint: operator.random.bernoulli(0.5) };
+  const choice = method === "retryFailed" && operator.checkpointChoice();
   const count = await client.types[type]
     [method]({ ...filter, ...choice } as never)
     .catch(except("QUEUE_FULL"))

@@ -83,7 +83,7 @@ export function rewind(
 
 export function retry(task: TaskHandle<string>, operator: Operator, options?: TaskRetryOptions): Promise<boolean> {
   operator.repair(task);
-  return task.retry({ keepCheckpoint: operator.random.bernoulli(0.5), ...options }).catch(refused);
+  return task.retry({ ...operator.checkpointChoice(), ...options }).catch(refused);
 }
 
 function remove(task: TaskHandle<string>, { trial }: Operator, state?: "failed"): Promise<boolean> {

@@ -10,6 +10,7 @@ import type {
 } from "../../../../src/index.ts";
 import type { SeededRandom } from "../../../../src/server/consensus/random.ts";
 import { pick } from "../../../../src/simulator/cluster/plan/pick.ts";
+import { CURRENT } from "../../../upgrades/releases.ts";
 import { History } from "../history.ts";
 import { type Workflow, workflowOf } from "./features.ts";
 import type { Fleet } from "./fleet.ts";
@@ -147,6 +148,11 @@ export class Operator {
     this.trial.failed.delete(task.id);
     for (const { history } of this.familiesOf(task))
       history.retries.push({ time: history.note("REPAIR"), from: undefined });
+  }
+
+  /** Releases before 0.13 refuse the option. */
+  checkpointChoice(): { readonly keepCheckpoint?: boolean } {
+    return this.trial.library.checkout === CURRENT ? { keepCheckpoint: this.random.bernoulli(0.5) } : {};
   }
 
   /** Passes time and sends the awaited messages, until the condition holds or the time is up. */
