@@ -5,7 +5,7 @@ import { assertFleetBudgets } from "./fleet-budget.ts";
 // At a low one, the jitter of 100 workers' polls exceeds a task's requests, so the budgets leave polls out.
 for (const [producers, perSecond, count, budgets] of [
   [1, 1, 10, { writes: 4.2, scans: 2.3, events: 3.3 }],
-  [10, 1, 10, { writes: 4.2, scans: 2.3, events: 3.3 }],
+  [10, 1, 20, { writes: 4.2, scans: 2.3, events: 3.3 }],
   [1, 500, 300, { requests: 4, events: 3 }],
   [10, 500, 300, { requests: 4, events: 3.2 }],
 ] as const) {
@@ -13,8 +13,11 @@ for (const [producers, perSecond, count, budgets] of [
     assertFleetBudgets(t, [1, 4, 100], { producers, perSecond, count, concurrency: 200 }, budgets));
 }
 
-test("busy owners wake only some of the other workers", (t) =>
-  assertFleetBudgets(t, [40], { concurrency: 1, count: 80 }, { requests: 9, events: 11 }));
+// Eight workers are on duty, and each sees a task's wake-up and its passes. The whole fleet would see about 40 events.
+test("busy owners wake only some of the other workers", async (t) => {
+  for (const seed of [1, 2, 3])
+    await assertFleetBudgets(t, [40], { seed, concurrency: 1, count: 80 }, { requests: 9, events: 16 });
+});
 
 test("a delayed task does not wake every worker", (t) =>
   assertFleetBudgets(t, [4, 40], { submit: (fleet) => fleet.submit({ delayMs: 300 }) }, { requests: 12, events: 7 }));

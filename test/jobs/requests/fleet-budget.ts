@@ -4,10 +4,10 @@ import { Fleet } from "../fleet.ts";
 
 /** Asserts the budgets for each fleet size, and that no fleet costs over 1.5 times as much as one of four workers. */
 export async function assertFleetBudgets(t, sizes, load, budgets) {
-  const { producers = 4, perSecond = 20, count = 40, concurrency = 10, submit, before } = load;
+  const { seed, producers = 4, perSecond = 20, count = 40, concurrency = 10, submit, before } = load;
   const costs = new Map();
   for (const size of sizes) {
-    const fleet = new Fleet({ producers });
+    const fleet = new Fleet({ seed, producers });
     fleet.addWorkers(size, { concurrency }, before);
     const cost = await fleet.costPerTask(count, perSecond, submit && (() => submit(fleet)));
     costs.set(size, cost);

@@ -90,10 +90,19 @@ export class Roster {
 
   /** Returns the ranks that a pass of this partition visits. Only consumers on duty watch the partitions of others. */
   routeFor(partition: number, now: number): Route {
-    const onDuty = this.#recipients.filter((rank) => this.isOnDuty(now, rank));
+    const onDuty = this.#recipients.filter((rank) => this.isOnDuty(now, rank) && !this.#callsNextTier(rank));
     // If all routes began with one rank, it would usually be full.
     const first = partition % Math.max(1, onDuty.length);
     return [...onDuty.slice(first), ...onDuty.slice(0, first)].slice(0, MAX_ROUTE);
+  }
+
+  /**
+   * Whether a rank is one of the two that call the next tier, in a tier that has others. Passes omit it, because they do not
+   * fill a tier in rank order: a single one would make it call, and soon the whole fleet would be on duty.
+   */
+  #callsNextTier(rank: number): boolean {
+    const tier = tierOf(rank);
+    return tier > 1 && tier < this.#lastTier && tierOf(rank + 2) > tier;
   }
 
   /**
