@@ -51,7 +51,8 @@ export {
 } from "./operations/views/activity.ts";
 export { type Affected, affectedBy, type Ending } from "./operations/views/affected.ts";
 export { type QueueRow, queueRow, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
-export { countFiltered, type FilteredCounts } from "./operations/views/filtered-counts.ts";
+export { countFiltered, type FilteredCounts, pageToCount } from "./operations/views/filtered-counts.ts";
+export { readHoldOf } from "./operations/views/hold.ts";
 export { holdSentence, type SentencePart } from "./operations/views/hold-sentence.ts";
 export {
   readKeyBacklogs,

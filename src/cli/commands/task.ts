@@ -5,7 +5,7 @@ import type { SubmitOptions, TaskDetails, TaskHandle, TaskHolder, TaskStatus } f
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { readable, withoutUnreadable } from "../../work/display.ts";
-import { readGroupStatuses } from "../../work/operations.ts";
+import { readGroupStatuses, readHoldOf } from "../../work/operations.ts";
 import { warnIgnored } from "../argument-checks.ts";
 import { addClientOptions, type LibraryContext, type Output } from "../client-options.ts";
 import { usageError } from "../failure.ts";
@@ -262,11 +262,9 @@ function addStatus(task: Command, terminal: Terminal): void {
         return print(detailsOutput(command, type, id, withoutUnreadable(await handle.status({ details }))));
       const status = withoutUnreadable(await handle.status());
       const showsWorker = status.state === "running" && format !== "plain";
-      const mayBeHeld = status.state === "waiting" || status.state === "blocked";
-      const more = showsWorker || mayBeHeld ? await handle.status({ details: true }) : undefined;
-      const { worker, heldBy }: Partial<TaskDetails<unknown>> = more?.stage === status.stage ? more : {};
-      const groups = await readGroupStatuses(handle);
-      print(statusOutput(type, id, { ...status, ...(heldBy && { heldBy }), ...groups }, worker));
+      const worker = showsWorker ? (await handle.status({ details: true })).worker : undefined;
+      const [hold, groups] = await Promise.all([readHoldOf(handle, status), readGroupStatuses(handle)]);
+      print(statusOutput(type, id, { ...status, ...hold, ...groups }, worker));
     }),
   );
 }

@@ -12,6 +12,7 @@ import {
   changeShown,
   countFiltered,
   type FilteredCounts,
+  pageToCount,
   revisionOfType,
   type ShownStage,
   type TaskBatch,
@@ -39,7 +40,7 @@ const OPERATION = required(is.oneOf("retry", "wake", "cancel", "remove"));
 export const findTasks: Query<FilterFields & { type: string; cursor?: string }, Matches> = query(
   { ...FILTER_FIELDS, type: required(is.text), cursor: is.text },
   async ({ type, cursor = null, ...fields }, context) => {
-    const page = await context.q.tasks.type(type).page({ ...filterOf(fields), ...context.call, cursor, limit: PAGE });
+    const page = await pageToCount(type, { ...filterOf(fields), cursor, limit: PAGE }, context);
     const asOf = await revisionOfType(type, context);
     const tasks = page.tasks.map(({ id, state, stage }) => ({ id, state, stage, asOf }));
     return { tasks, examined: page.examined, cursor: page.cursor };

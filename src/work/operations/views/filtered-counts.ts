@@ -1,7 +1,7 @@
 /** Counts the tasks that match a filter, by stage. It reads a page of them, and only for a longer list a page of each state. */
 
 import { STATES, type TaskFilter } from "../../tasks/admin/listing/filter.ts";
-import type { TaskPage } from "../../tasks/admin/listing/page.ts";
+import { pageOfTasks, type TaskPage, type TaskPageOptions } from "../../tasks/admin/listing/page.ts";
 import { STATE_OF, type TaskStage, type TaskState } from "../../tasks/format/stage.ts";
 import type { Operator } from "../operator.ts";
 
@@ -14,13 +14,18 @@ export interface FilteredCounts {
 
 const LIMIT = 250;
 
+/** Like `TaskType.page`, but it reads no submission times, which are stored beside the inputs. */
+export function pageToCount(type: string, options: TaskPageOptions, { q, call }: Operator): Promise<TaskPage> {
+  return pageOfTasks(q.tasks.type(type).childType.typeContext, { ...options, ...call }, false);
+}
+
 export async function countFiltered(
   type: string,
   filter: Omit<TaskFilter, "state" | "stage">,
-  { q, call }: Operator,
+  operator: Operator,
 ): Promise<FilteredCounts> {
   const read = (options: Pick<TaskFilter, "state">): Promise<TaskPage> =>
-    q.tasks.type(type).page({ ...filter, ...call, ...options, limit: LIMIT, order: "newest" });
+    pageToCount(type, { ...filter, ...options, limit: LIMIT, order: "newest" }, operator);
   const all = await read({});
   const pages = all.cursor === null ? [all] : await Promise.all(STATES.map((state) => read({ state })));
   const tasks = pages.flatMap((page) => page.tasks);

@@ -1,7 +1,7 @@
 /** Finds what keeps a task from starting. The number of reads does not depend on the backlog. */
 
-import type { ReadOptions } from "../../../client/connection/store.ts";
-import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import type { CallOptions, ReadOptions } from "../../../client/connection/store.ts";
+import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
 import { getPrefixOp, readNamed } from "../../../client/kv/multi-read.ts";
 import { textOfPart } from "../../../client/kv/names.ts";
 import { getOp } from "../../../client/kv/requests.ts";
@@ -11,7 +11,7 @@ import { carriedOver, defaultsOf } from "../../tasks/admin/listing/key-capacity.
 import { taskOfClaim, taskOfMessage } from "../../tasks/admin/listing/sources.ts";
 import type { TaskHold, TaskStatus } from "../../tasks/admin/listing/status.ts";
 import { keysOf } from "../../tasks/format/child-outcome.ts";
-import { decodeBlocked, decodeSlot, isOpenValue } from "../../tasks/format/task/format.ts";
+import { decodeBlocked, decodeRecord, decodeSlot, isOpenValue } from "../../tasks/format/task/format.ts";
 import { encodeLimitKey } from "../../tasks/format/task/keys.ts";
 import { copiesOf, copyKey } from "../../tasks/format/task/outcome-copy.ts";
 import { needsMailbox, type OpenRecord, type TaskRecord } from "../../tasks/format/task/record.ts";
@@ -29,6 +29,20 @@ const MAX_DEPENDENCIES = 64;
 const NOBODY = { tasks: [], ahead: 0 } as const;
 
 type Ahead = Pick<TaskHold, "tasks" | "ahead" | "isLowerBound">;
+
+/** Returns the `heldBy` of a detailed status, without reading the task's input and steps. */
+export async function readHoldOf(
+  { typeContext, id }: { readonly typeContext: TaskTypeContext; readonly id: string },
+  status: TaskStatus<unknown>,
+  options: CallOptions = {},
+): Promise<{ readonly heldBy?: TaskHold }> {
+  if (status.state !== "waiting" && status.state !== "blocked") return {};
+  const { store, keys } = typeContext;
+  using ctx = new OperationContext(store.clock, options);
+  const [kv] = (await readNamed(store, { record: getOp(keys.record(id)) }, ctx)).record.kvs;
+  const heldBy = kv && (await readHold(typeContext, id, status, decodeRecord(kv.key, kv.value), ctx));
+  return heldBy ? { heldBy } : {};
+}
 
 /** Returns undefined if nothing holds the task, or this client's role may not read what does. */
 export async function readHold(

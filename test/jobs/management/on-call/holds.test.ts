@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { snooze } from "../../../../src/core.ts";
 import { GrpcStatus, QuorateError } from "../../../../src/errors.ts";
+import { countFiltered } from "../../../../src/work/operations.ts";
 import { setUp } from "../../../workflows/fixture.ts";
 import { addClient, countKeysRead } from "../../program.ts";
 
@@ -137,4 +138,29 @@ test("a list and a page have the times of each task's status, in every stage", a
     const status = await run(type.handle(id).status({ details: true }));
     assert.deepEqual([typeof submittedAt, submittedAt, finishedAt], ["number", status.submittedAt, status.finishedAt]);
   }
+});
+
+test("a listing transfers only the inputs of the tasks that it returns, and the count of a filter none", async () => {
+  const { q, run, type } = serve({});
+  await run(type.submitAll(Array.from({ length: 60 }, (_, n) => ({ input: "x".repeat(10_000), id: `a${n}` }))));
+  let inputs = 0;
+  const txn = q.store.txn.bind(q.store);
+  q.store.txn = async (request, options) => {
+    const reply = await txn(request, options);
+    inputs += reply.responses.flatMap(({ result }) => result.kvs).filter(({ value }) => value.length > 10_000).length;
+    return reply;
+  };
+  for (const read of [
+    async () => (await type.page({ limit: 2 })).tasks,
+    async () => (await type.page({ limit: 2, order: "newest" })).tasks,
+    async () => (await type.page({ limit: 2, details: true })).tasks,
+    () => Array.fromAsync(type.list({ limit: 2 })),
+  ]) {
+    inputs = 0;
+    const types = (await run(read())).map(({ submittedAt }) => typeof submittedAt);
+    assert.deepEqual([types, inputs], [["number", "number"], 2], String(read));
+  }
+  inputs = 0;
+  const { states } = await run(countFiltered("t", { prefix: "a" }, { q, call: {} }));
+  assert.deepEqual([states.waiting, inputs], [60, 0]);
 });

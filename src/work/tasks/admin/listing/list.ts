@@ -24,7 +24,7 @@ import { checkFilter, isUnindexed, SCAN, type Search, selectionOf, type TaskScan
 import { type ExaminedTask, Matcher } from "./match.ts";
 import type { ListedTask } from "./sources.ts";
 import { needsWorker, postponementOf, withKeyAndLabels } from "./status.ts";
-import { readSubmissionTimes } from "./submission-times.ts";
+import { listedRecords, withSubmissionTimes } from "./submission-times.ts";
 
 /** Options of `TaskType.list`. */
 export interface TaskListOptions extends ReadOptions, TaskScanOptions {
@@ -124,9 +124,9 @@ async function* matchingTasks(
   using ctx = new OperationContext(typeContext.store.clock, read);
   let [examined, matched] = [0, 0];
   if (limit <= 0) return;
-  for await (const batch of scanTasks(typeContext, search, ctx, read, withTimes)) {
+  for await (const batch of scanTasks(typeContext, search, ctx, read)) {
     const tasks = batch.tasks.slice(0, Math.ceil(limit - matched));
-    yield* tasks;
+    yield* withTimes ? await withSubmissionTimes(typeContext, tasks, read) : tasks;
     examined += batch.examined;
     matched += tasks.length;
     onProgress?.({ examined, matched });
@@ -146,7 +146,6 @@ export async function* scanTasks(
   search: Search,
   ctx: OperationContext,
   read?: ReadOptions,
-  withTimes = false,
 ): AsyncGenerator<ScannedTasks, void, undefined> {
   const matcher = new Matcher(typeContext, search, ctx);
   const nextRead = (): ReadOptions => {
@@ -158,22 +157,17 @@ export async function* scanTasks(
     if (possible.length < listed.length) yield { tasks: [], examined: listed.length - possible.length };
     for (const batch of batchesOf(possible, PAGE)) {
       if (read?.signal?.aborted) ctx.throwIfDone();
-      const tasks = await summarize(typeContext, batch, matcher, read ?? nextRead(), withTimes);
-      yield { tasks, examined: batch.length };
+      yield { tasks: await summarize(typeContext, batch, matcher, read ?? nextRead()), examined: batch.length };
     }
   }
 }
 
-/**
- * Summarizes those of the tasks that still exist and match, in the given order.
- * @param withTimes whether to read the `submittedAt` of unfinished tasks, which takes another request
- */
+/** Summarizes those of the tasks that still exist and match, in the given order. Only finished ones have their times. */
 export async function summarize(
   typeContext: TaskTypeContext,
   tasks: readonly ListedTask[],
   matcher: Matcher,
   options: ReadOptions,
-  withTimes = true,
 ): Promise<TaskSummary[]> {
   const { store, layout, keys, type } = typeContext;
   const { search } = matcher;
@@ -226,7 +220,7 @@ export async function summarize(
       record.state === "open" ? await currentStage(typeContext, id, record, stored, options) : { stage: stored };
     const match = stage === (search.stage ?? stage) ? await matcher.test(task) : null;
     if (match === null) return [];
-    if (match === "moved") return await summarize(typeContext, [{ id }], matcher, options, withTimes);
+    if (match === "moved") return await summarize(typeContext, [{ id }], matcher, options);
     const { attempts, reason } = record as { readonly attempts?: number; readonly reason?: string };
     if (needsWorker(stage)) outage ??= totalOutage(typeContext, kvs.values(), options);
     const { submittedAt, finishedAt } = task.history;
@@ -238,14 +232,9 @@ export async function summarize(
       ...(submittedAt !== undefined && { submittedAt }),
       ...(finishedAt !== undefined && { finishedAt }),
     };
-    return [withKeyAndLabels({ type, id, state: STATE_OF[stage], stage, ...optional }, task.history)];
+    const summary = withKeyAndLabels({ type, id, state: STATE_OF[stage], stage, ...optional }, task.history);
+    if (record.state === "open") listedRecords.set(summary, record);
+    return [summary];
   };
-  const summaries = (await Promise.all(tasks.map(summaryOf))).flat();
-  if (!withTimes) return summaries;
-  const matches = summaries.flatMap(({ id }) => found.get(id) ?? []);
-  const times = await readSubmissionTimes(typeContext, matches, options);
-  return summaries.map((summary) => {
-    const submittedAt = times.get(summary.id);
-    return submittedAt === undefined ? summary : { ...summary, submittedAt };
-  });
+  return (await Promise.all(tasks.map(summaryOf))).flat();
 }

@@ -14,7 +14,7 @@ import { MAX_EXAMINED, newestTasks, type PageQuery } from "./newest.ts";
 import { type TaskPageEntry, withDetails } from "./page-details.ts";
 import { scanRange } from "./record-scan.ts";
 import { sourcesOf } from "./sources.ts";
-import { readSubmittedAt } from "./submission-times.ts";
+import { readSubmittedAt, withSubmissionTimes } from "./submission-times.ts";
 
 /** Options of `TaskType.page`. */
 export interface TaskPageOptions extends CallOptions, TaskFilter {
@@ -62,7 +62,12 @@ const KEYS_PER_READ = 50;
 /** How many tasks a page examines for a filter that can take several requests for each. */
 const MAX_SEARCHED = 250;
 
-export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPageOptions): Promise<TaskPage> {
+/** @param withTimes whether to read the `submittedAt` of unfinished tasks, which transfers their inputs */
+export async function pageOfTasks(
+  typeContext: TaskTypeContext,
+  options?: TaskPageOptions,
+  withTimes = true,
+): Promise<TaskPage> {
   const checked = checkFilter("tasks.page", options, PAGE, typeContext.store.clock.wallClock());
   const { search, limit = 50, cursor = null, order, details = false, ...call } = checked;
   using ctx = new OperationContext(typeContext.store.clock, call);
@@ -90,10 +95,12 @@ export async function pageOfTasks(typeContext: TaskTypeContext, options?: TaskPa
     order === "newest"
       ? await ctx.race(newestTasks(typeContext, query, countOthers, () => ctx.callOptions()))
       : await inStoredOrder(typeContext, query, ctx);
-  const shown = details ? { ...page, tasks: await withDetails(typeContext, page.tasks, ctx) } : page;
+  let { tasks } = page;
+  if (details) tasks = await withDetails(typeContext, tasks, ctx);
+  else if (withTimes) tasks = await withSubmissionTimes(typeContext, tasks, ctx.callOptions());
   const last = isUnindexed(search) ? examined.at(-1) : undefined;
   const reached = last === undefined ? undefined : await readSubmittedAt(typeContext, last, ctx);
-  return { ...shown, examined: examined.length, ...(reached !== undefined && { reached }) };
+  return { ...page, tasks, examined: examined.length, ...(reached !== undefined && { reached }) };
 }
 
 async function inStoredOrder(

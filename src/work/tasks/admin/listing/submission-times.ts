@@ -1,4 +1,4 @@
-/** Reads when listed tasks were submitted. That of an unfinished task is only in its message. */
+/** Reads when listed tasks were submitted. That of an unfinished task is only in its message, beside up to 64 KiB of input. */
 
 import type { ReadOptions } from "../../../../client/connection/store.ts";
 import { hasCode, OperationContext } from "../../../../client/context/operation-context.ts";
@@ -7,22 +7,26 @@ import { decodeLenient } from "../../../queue/store/envelope.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import { messageKeys } from "../../format/stage.ts";
 import { decodeRecord } from "../../format/task/format.ts";
+import type { OpenRecord } from "../../format/task/record.ts";
 import { readFinishedHistory, readOpenHistory } from "../../store/history.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import type { ExaminedTask } from "./match.ts";
 
 /** A message can be at six keys, and etcd allows 128 operations in a transaction. */
 const TASKS_PER_READ = 21;
 
-/** Returns the times of the unfinished ones among `tasks`, by ID, as far as this client may read them. */
-export async function readSubmissionTimes(
+/** The record from which each summary of an unfinished task was made. It locates the task's message. */
+export const listedRecords: WeakMap<object, OpenRecord> = new WeakMap();
+
+/** Adds the times of the unfinished ones among `tasks`, as far as this client may read them. */
+export async function withSubmissionTimes<Summary extends { readonly id: string }>(
   typeContext: TaskTypeContext,
-  tasks: readonly ExaminedTask[],
+  tasks: readonly Summary[],
   options: ReadOptions,
-): Promise<ReadonlyMap<string, number | undefined>> {
-  const open = tasks.flatMap(({ id, record }) =>
-    record.state === "open" ? [{ id, places: [...messageKeys(typeContext, id, record).keys()] }] : [],
-  );
+): Promise<Summary[]> {
+  const open = tasks.flatMap((task) => {
+    const record = listedRecords.get(task);
+    return record ? [{ id: task.id, places: [...messageKeys(typeContext, task.id, record).keys()] }] : [];
+  });
   const times = new Map<string, number | undefined>();
   using ctx = new OperationContext(typeContext.store.clock, options);
   try {
@@ -40,7 +44,10 @@ export async function readSubmissionTimes(
   } catch (error) {
     if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
   }
-  return times;
+  return tasks.map((task) => {
+    const submittedAt = times.get(task.id);
+    return submittedAt === undefined ? task : { ...task, submittedAt };
+  });
 }
 
 export async function readSubmittedAt(
