@@ -31,7 +31,9 @@ quotaBackendBytes: 536870912
 historyBudgetBytes: 67108864
 # Whether to pass those two to the members: always, never or auto. Without them, the memory limit bounds the data.
 # auto leaves them out if they do not fit that limit on a first install, or when an upgrade lowers it. helm template always passes them for auto.
-# A new install fails if it would pass values that do not fit.
+# Flags that were left out stay out when you raise the limit. An upgrade keeps a quota above 2 GiB if the limit is still above 3 GiB.
+# An install fails if it would pass values that do not fit, as auto does over existing claims, unless clusterState is "existing".
+# A historyBudgetBytes of 0 is always passed.
 quotaFlags: auto
 resources:
   requests: { cpu: 250m, memory: 2Gi }
