@@ -16,12 +16,13 @@ import { rangeRequest } from "../../client/kv/requests.ts";
 import { type BulkOptions } from "../storage/bulk.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
 import { completeRequested } from "../tasks/admin/changes/cancel.ts";
-import { checkFilter, isUnfinished, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
+import { checkFilter, isUnfinished, isUnindexed, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
 import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "../tasks/admin/repair/cancel-descendants.ts";
 import { dependantsFirst, parentsFirst, type Round } from "../tasks/admin/repair/cancel-order.ts";
 import type { StoredTask, TaskState } from "../tasks/format/stage.ts";
 import { memberOf } from "../tasks/format/task/group-format.ts";
 import type { TaskReference } from "../tasks/format/task/record.ts";
+import { submittingTypeOf } from "../tasks/format/task/sending-task.ts";
 import { hasOpenCall, ifOnlyWaiting } from "../tasks/store/steps/idle-runs.ts";
 import { TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
@@ -63,7 +64,32 @@ export async function cancelAllOfType(typeContext: TaskTypeContext, options?: Ca
   const checked = checkCancelAll(options, typeContext.store.clock.wallClock());
   using ctx = new OperationContext(typeContext.store.clock, checked);
   await moveInbox(typeContext.store, ctx);
-  return await cancelSelected([typeContext], checked, ctx);
+  const totals = new Totals(checked);
+  await cancelRelays(await relaysOf(typeContext, ctx), checked, totals, ctx);
+  return await cancelSelected([typeContext], checked, ctx, totals);
+}
+
+async function relaysOf(typeContext: TaskTypeContext, ctx: OperationContext): Promise<TaskTypeContext[]> {
+  const { store, keys, type } = typeContext;
+  if (store.databaseServer?.inbox === undefined) return [];
+  const { kvs } = await ctx.race(store.range(rangeRequest(keys.submittingMarker), ctx.callOptions()));
+  return kvs.length === 0 ? [] : [typeContext.otherType(submittingTypeOf(type))];
+}
+
+/**
+ * A relay of `tx.submit` stands for the waiting task that it will submit, but has only that task's labels. It submits
+ * nothing once it is cancelled, even if it runs, so a search that follows this call finds the tasks of all others.
+ */
+export async function cancelRelays(
+  relays: readonly TaskTypeContext[],
+  given: CheckedCancelAll,
+  totals: Totals,
+  ctx: OperationContext,
+): Promise<void> {
+  const { search } = given;
+  if (!search.states.includes("waiting") || search.stage !== undefined || search.prefix !== "" || isUnindexed(search))
+    return;
+  await cancelSelected(relays, { ...given, search: { ...search, states: STATES.filter(isUnfinished) } }, ctx, totals);
 }
 
 /** Returns the number of cancelled tasks, without the descendants that those have cancelled. */
@@ -71,9 +97,10 @@ export async function cancelSelected(
   typeContexts: readonly TaskTypeContext[],
   given: CheckedCancelAll,
   ctx: OperationContext,
+  totals: Totals = new Totals(given),
 ): Promise<number> {
   const [first] = typeContexts;
-  if (first === undefined) return 0;
+  if (first === undefined) return totals.changed;
   const { header } = await ctx.race(first.store.range(rangeRequest(first.keys.records), ctx.callOptions()));
   const { states: named, stage } = given.search;
   const addsIdle = (given.shown ?? stage) === undefined && named.includes("waiting") && !named.includes("running");
@@ -90,7 +117,6 @@ export async function cancelSelected(
     };
     return { typeContext, select: (task) => select(task, false), selectAncestor: (task) => select(task, true) };
   });
-  const totals = new Totals(given);
   const cancellation = new BulkCancellation(types, totals, ctx);
   const inEachType = async (
     passes: (typeContext: TaskTypeContext) => Iterable<Pass>,

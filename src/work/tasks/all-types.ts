@@ -7,14 +7,15 @@ import { identifier } from "../../client/kv/names.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../shared/arguments/check.ts";
 import { isContext } from "../../shared/arguments/context.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { type CancelAllOptions, cancelSelected, checkCancelAll } from "../operations/bulk-cancel.ts";
+import { type CancelAllOptions, cancelRelays, cancelSelected, checkCancelAll } from "../operations/bulk-cancel.ts";
 import { checkPurge, removeSelected, type TaskPurgeOptions } from "../operations/bulk-remove.ts";
+import { Totals as BulkTotals } from "../operations/selection.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
 import { removeNotices } from "./admin/changes/ending-notices.ts";
 import { typesWithCandidates } from "./admin/listing/candidate-types.ts";
 import { checkFilter, FILTER, type Search, type TaskFilter, type TaskScanProgress } from "./admin/listing/filter.ts";
 import { checkCount, LIST, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
-import { recipientTypeOf } from "./format/task/sending-task.ts";
+import { isSubmittingType, recipientTypeOf } from "./format/task/sending-task.ts";
 import { removeAllErrorTexts } from "./legacy/error-texts.ts";
 import { checkPause, MAX_DATE_MS } from "./limits/set-limits.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
@@ -72,7 +73,15 @@ export class AllTypes {
     }
     using ctx = new OperationContext(this.#store.clock, checked);
     await moveInbox(this.#store, ctx);
-    return await cancelSelected(await typesWithCandidates(await this.#types(ctx), checked.search, ctx), checked, ctx);
+    const types = await this.#types(ctx);
+    const totals = new BulkTotals(checked);
+    await cancelRelays(
+      types.filter(({ type }) => isSubmittingType(type)),
+      checked,
+      totals,
+      ctx,
+    );
+    return await cancelSelected(await typesWithCandidates(types, checked.search, ctx), checked, ctx, totals);
   }
 
   /** @param asOf keeps the tasks that have changed since this revision */

@@ -8,6 +8,7 @@
 import { parseStoredText, storedText } from "../../client/codec/serialize.ts";
 import { messageOf } from "../../client/context/error-message.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
+import { comparison } from "../../client/kv/requests.ts";
 import type { Staging } from "../../client/kv/staging.ts";
 import { period } from "../../shared/arguments/times.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
@@ -114,7 +115,11 @@ async function relay(
     throw new NonRetryableError(`only ${CALL}() can submit tasks of this type: remove this one`);
   // This counts the attempt, so that the next one reads the checkpoint, and the task's end deletes it.
   if (task.state === null) await task.checkpoint("submitting");
-  const compare = [(attemptOf(task) as Attempt<Progress>).delivery.claim.condition];
+  const compare = [
+    (attemptOf(task) as Attempt<Progress>).delivery.claim.condition,
+    // `cancelAll` does not wait until this worker learns of the request.
+    comparison(relays.keys.cancellation(task.id), { createRevision: 0 }),
+  ];
   const receipt: Receipt = (outcome) => ({ compare, success: [receiptOp(relays.keys, task.id, outcome)] });
   const stored = new StoredInput(input.value === "" ? undefined : parseStoredText(input.value));
   const { clock } = relays.store;

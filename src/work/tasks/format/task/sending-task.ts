@@ -40,6 +40,10 @@ export function submittingTypeOf(type: string): string {
   return type + RELAY_SUFFIX;
 }
 
+export function isSubmittingType(type: string): boolean {
+  return type.endsWith(RELAY_SUFFIX);
+}
+
 /** The inverse of `sendingTypeOf` and `submittingTypeOf`. Returns undefined for any other type. */
 export function recipientTypeOf(type: string): string | undefined {
   const suffix = [SUFFIX, RELAY_SUFFIX].find((each) => type.endsWith(each));
