@@ -2,9 +2,10 @@
  * Combines writes into one transaction. A transaction may write a key only once, so a write lists the wake-up keys that it
  * shares with others apart from its operations. They become puts only here, when the transaction is complete.
  */
-import type { ByteString, DeleteRangeRequest, RequestOp } from "../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../shared/wire/kv.ts";
 import { putOp } from "../kv/requests.ts";
-import { containsAnyKey, type WriteFootprint } from "./write-footprint.ts";
+import { SortedKeys, SortedRanges } from "./sorted-keys.ts";
+import type { WriteFootprint } from "./write-footprint.ts";
 
 /** etcd's limit on a transaction's operations, to which it adds those of the largest nested transaction. */
 export const MAX_TXN_OPS = 128;
@@ -49,7 +50,9 @@ export function wakeOps(writes: readonly WakeUps[]): RequestOp[] {
 export class TxnCapacity {
   readonly #written = new Set<ByteString>();
   readonly #wakeKeys = new Set<ByteString>();
-  readonly #deleted: DeleteRangeRequest[] = [];
+  /** The keys of both sets. */
+  readonly #allKeys = new SortedKeys();
+  readonly #deleted = new SortedRanges();
   #bytes = 0;
   #largestOps = 0;
   #isEmpty = true;
@@ -69,7 +72,9 @@ export class TxnCapacity {
     this.#isEmpty = false;
     this.#largestOps = largestOps;
     this.#bytes += write.bytes;
-    this.#deleted.push(...write.ranges);
+    for (const range of write.ranges) this.#deleted.add(range);
+    this.#allKeys.add(write.keys);
+    this.#allKeys.add(wakeKeys);
     for (const key of write.keys) this.#written.add(key);
     for (const key of wakeKeys) this.#wakeKeys.add(key);
     return true;
@@ -78,10 +83,9 @@ export class TxnCapacity {
   #overlaps({ keys, ranges }: WriteFootprint, wakeKeys: readonly ByteString[]): boolean {
     return (
       countIn(this.#written, keys) + countIn(this.#written, wakeKeys) + countIn(this.#wakeKeys, keys) > 0 ||
-      containsAnyKey(this.#deleted, keys) ||
-      containsAnyKey(this.#deleted, wakeKeys) ||
-      containsAnyKey(ranges, this.#written) ||
-      containsAnyKey(ranges, this.#wakeKeys)
+      this.#deleted.hasAny(keys) ||
+      this.#deleted.hasAny(wakeKeys) ||
+      ranges.some((range) => this.#allKeys.hasAnyIn(range))
     );
   }
 }
