@@ -23,7 +23,7 @@ import {
 import { decodeHistory, decodeRecord, parseCheckpoint } from "../../work/tasks/format/task/format.ts";
 import { decodeCopy, sourceType } from "../../work/tasks/format/task/outcome-copy.ts";
 import type { History, Job } from "../../work/tasks/format/task/record.ts";
-import { recipientTypeOf, type SendingInput } from "../../work/tasks/format/task/sending-task.ts";
+import { recipientTypeOf, type SendingInput, submittingTypeOf } from "../../work/tasks/format/task/sending-task.ts";
 import { ciphertextOf } from "../../work/tasks/store/value-envelope.ts";
 import { decodeRecord as decodeMessage } from "../../work/topics/record.ts";
 
@@ -53,6 +53,7 @@ export class PlainValues {
   readonly location: string;
   readonly #kind: keyof typeof LAYOUTS;
   readonly #isSending: boolean;
+  readonly #isRelay: boolean;
   readonly #counts: ValueCounts;
   readonly #countsOf: (location: string) => ValueCounts;
   #chunks: { readonly path: ByteString; value: ByteString; hasEnded?: boolean } | undefined;
@@ -65,6 +66,7 @@ export class PlainValues {
     this.location = location;
     this.#kind = location.split("/", 1)[0] as keyof typeof LAYOUTS;
     this.#isSending = this.#kind === "task" && recipientTypeOf(location) !== undefined;
+    this.#isRelay = location.endsWith(submittingTypeOf(""));
     this.#counts = countsOf(location);
     this.#countsOf = countsOf;
   }
@@ -171,7 +173,11 @@ export class PlainValues {
   }
 
   #plainInput(stored: unknown): number {
-    return this.#isSending ? plainJson(byteStringOfText((stored as SendingInput).value)) : plainInput(stored);
+    if (!this.#isSending) return plainInput(stored);
+    const { value } = stored as SendingInput;
+    // A relay holds an input, which is encrypted even if it is empty.
+    if (this.#isRelay && (value === "" || value === "null")) return 1;
+    return plainJson(byteStringOfText(value));
   }
 
   #plainInSteps(path: ByteString, stored: ByteString): number {

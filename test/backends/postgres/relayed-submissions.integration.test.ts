@@ -3,7 +3,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout } from "node:timers/promises";
-import { encrypted } from "../../../src/integrations/encryption/index.ts";
+import { encrypted, encryptionReport } from "../../../src/integrations/encryption/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { openSchema, until, WAIT } from "./inbox-fixture.ts";
@@ -39,6 +39,28 @@ describe("submissions with debounce or unique in a transaction", { skip: missing
     assert.deepEqual(await inputOf(type, id), ["secret 1", "secret 2", new Date(3), 4n]);
     const { rows } = await pool.query(`SELECT key FROM ${schema}.kv WHERE position('secret '::bytea IN value) > 0`);
     assert.deepEqual(rows, []);
+  });
+
+  test("the encryption report counts the input of a relay for its type, even an empty one", async (t) => {
+    const { q, transact, untilRows } = await open(t);
+    const keys = [{ id: "k", secret: Buffer.alloc(32, 7).toString("base64") }];
+    const plain = q.tasks.type("plain", { codec: encrypted({ keys, decryptOnly: true }) });
+    const secret = q.tasks.type("secret", { codec: encrypted({ keys }) });
+    const list = [
+      { input: [1], debounce },
+      { input: undefined, unique: replacing },
+      { input: null, unique },
+    ];
+    await transact(async (tx) => [await tx.submitAll(plain, list), await tx.submitAll(secret, list)]);
+    const counts = async () => (await encryptionReport(q)).types.map(({ location, plain }) => `${location} ${plain}`);
+    assert.deepEqual(await counts(), ["task/plain 3", "task/secret 0"]);
+    secret.work(() => {});
+    await untilRows(0);
+    await until(
+      "the relays are done",
+      async () => (await q.tasks.type("secret/tx.submit").count({ state: "done" })) === 3,
+    );
+    assert.deepEqual(await counts(), ["task/plain 3", "task/secret 0"]);
   });
 
   test("a relay that fails after its submission does not repeat it", async (t) => {

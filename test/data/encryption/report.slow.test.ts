@@ -40,6 +40,39 @@ scenario("a dependant's copies of outcomes count for the dependency's type", asy
   assert.equal(await against("require-encryption", "task/report"), "plain values: 2");
 });
 
+scenario(
+  "collected items, followers and the reason in a notice are counted",
+  async ({ once, admin, sleep, against }) => {
+    const debounce = { key: "k", windowMs: 1e6, collect: { maxItems: 9 } };
+    await once(async (q) => {
+      for (const item of [1, 2]) await q.tasks.type("digest", DECRYPTING).submit([item], { debounce });
+      const unique = { key: "k", until: "finished", onConflict: "replace" };
+      const reminder = q.tasks.type("reminder", using([NEW]));
+      for (const input of [1, 2]) await reminder.submit(input, { unique, delayMs: 1e6 });
+      // The second failure finds the follower's queue full, so its notice stays.
+      const failed = q.tasks.type("alert", { ...using([NEW]), maxLength: 1 });
+      const job = q.tasks.define("job", () => assert.fail("secret"), {
+        ...using([OLD]),
+        attempts: 1,
+        whenEnded: { failed },
+      });
+      job.start().on("failed", () => {});
+      const handles = await job.submitAll([{ input: 1 }, { input: 2 }]);
+      await sleep(1_000);
+      for (const handle of handles) await handle.remove();
+    });
+    assert.equal(await against("require-encryption", "task/digest"), "plain values: 1");
+    const { types } = await encryptionReport(admin);
+    const counts = (name) => types.find(({ location }) => location === `task/${name}`);
+    assert.deepEqual(counts("alert"), { location: "task/alert", plain: 0, encrypted: 1 });
+    assert.deepEqual(counts("reminder"), { location: "task/reminder", plain: 0, encrypted: 2 });
+    assert.equal(await admin.kv.count({ prefix: "task/job//ended/" }), 1);
+    for (const name of ["job", "reminder"]) assert.equal(await against("require-encryption", `task/${name}`), "");
+    await admin.kv.delete("task/job//activity");
+    assert.match(await against("remove-key", "old"), /^values that need it \(1\)/);
+  },
+);
+
 scenario("running clients block a step although no value does", async ({ client, admin, sleep, against }) => {
   client()
     .tasks.type("t", using([NEW, OLD], { allowPlaintext: true }))
