@@ -43,6 +43,14 @@ export const LABELS: Shape = {
   description: "Short strings by name, by which the task can be found. They are not encrypted.",
 };
 
+const OWN_ROUTE = "the URL's ID selects the task, so call submit() in a route of your own";
+/** Options of the library that no request can have, with the cause. */
+const UNSUPPORTED: ReadonlyMap<string, string> = new Map([
+  ["debounce", OWN_ROUTE],
+  ["unique", OWN_ROUTE],
+  ["whenEnded", "set it in the task type's workers"],
+]);
+
 /** Unlike the library's checks, this converts nothing, so a caller cannot fill the server's log with warnings. */
 export function checkShape(shape: Shape, value: unknown, name: string): void {
   const wrong = (expected: string): Error => badRequest(`${name} is ${describe(value)}: send ${expected}`);
@@ -59,8 +67,10 @@ export function checkShape(shape: Shape, value: unknown, name: string): void {
       if (typeof value !== "object" || value === null || !isPlainObject(value))
         throw wrong(`an object { ${fields.join(", ")} }`);
       const unknown = Object.keys(value).find((field) => !fields.includes(field));
-      if (unknown !== undefined)
-        throw badRequest(`${name} has the unknown field ${describe(unknown)}: the fields are ${fields.join(", ")}`);
+      if (unknown !== undefined) {
+        const remedy = UNSUPPORTED.get(unknown) ?? `the fields are ${fields.join(", ")}`;
+        throw badRequest(`${name} has the unknown field ${describe(unknown)}: ${remedy}`);
+      }
       for (const [field, inner] of Object.entries(shape.properties)) {
         if (Object.hasOwn(value, field)) checkShape(inner, Reflect.get(value, field), `${name}.${field}`);
         else if (shape.required.includes(field)) throw badRequest(`${name}.${field} is missing: add it`);
