@@ -27,6 +27,8 @@ export interface TestClusterOptions {
 
 export type ClusterSettings = Required<Omit<TestClusterOptions, "startDate">> & {
   readonly startDate: Date | undefined;
+  /** The members' quota, for Quorate's own tests of a full store. */
+  readonly quotaBytes?: number;
 };
 
 const MAX_MEMBERS = 9;

@@ -119,7 +119,7 @@ export class TestCluster implements AsyncDisposable {
   #violation: Error | null = null;
 
   /** @internal Use `testCluster`. */
-  constructor({ members, clock, startDate, virtualDate, engine, seed, logger }: ClusterSettings) {
+  constructor({ members, clock, startDate, virtualDate, engine, seed, logger, quotaBytes = 0 }: ClusterSettings) {
     this.#hasStartDate = startDate !== undefined;
     this.#epochMs = startDate?.getTime() ?? EPOCH_MS;
     this.#hasVirtualDate = virtualDate;
@@ -130,7 +130,9 @@ export class TestCluster implements AsyncDisposable {
     this.#network = new VirtualNetwork({ timeline: this.#time.timeline, random: streamFrom(this.#random) });
     const kind = engines.get(engine);
     if (kind === undefined) throw invalid(`unknown engine ${engine}`);
-    this.#worldMembers = Array.from({ length: members }, (_, slot) => this.#makeMember(slot, members, kind));
+    this.#worldMembers = Array.from({ length: members }, (_, slot) =>
+      this.#makeMember(slot, members, kind, quotaBytes),
+    );
     const waiter = { until: (description: string, condition: () => boolean) => this.#waitFor(description, condition) };
     this.members = this.#worldMembers.map((member) => new TestMember(member, waiter));
   }
@@ -355,7 +357,7 @@ export class TestCluster implements AsyncDisposable {
     return machine;
   }
 
-  #makeMember(slot: number, members: number, kind: EngineKind): WorldMember {
+  #makeMember(slot: number, members: number, kind: EngineKind, quotaBackendBytes: number): WorldMember {
     const name = `m${slot}`;
     const peerUrl = (host: string): string => `http://${host}:${PEER_PORT}`;
     const clientUrls = [`http://${name}:${CLIENT_PORT}`];
@@ -374,6 +376,7 @@ export class TestCluster implements AsyncDisposable {
         initialClusterState: "new",
         initialClusterToken: "test",
         engine: kind.name,
+        quotaBackendBytes,
       },
       kind: this.#idle.hideSkips(kind),
       tuning: { ticksWhileIdle: true },
