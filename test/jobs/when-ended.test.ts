@@ -253,6 +253,28 @@ test("an erasure that times out holds back its followers for a second call", asy
   assert.deepEqual(followed, ["kept"]);
 });
 
+scenario("a scheduled task has a follower, and a schedule refuses the options with their cause", async (client) => {
+  const { schedules } = client.q;
+  const hourly = { everyMs: 3_600_000, task: "job", input: "no" };
+  for (const [options, message] of [
+    [
+      { debounce: { key: "k", windowMs: 1, collect: { maxItems: 2 } } },
+      /debounce.*each occurrence is a task with its own ID/,
+    ],
+    [
+      { unique: { key: "k", until: "finished", onConflict: "replace" } },
+      /unique .* not supported in a schedule; use overlap/,
+    ],
+    [{ whenEnded: BOTH.whenEnded }, /whenEnded.*set it in the task type's workers/],
+  ])
+    await assert.rejects(schedules.put("hourly", { ...hourly, ...options }), { code: "INVALID_ARGUMENT", message });
+  await using _worker = startJobs(client);
+  await schedules.put("hourly", hourly);
+  await schedules.trigger("hourly");
+  await client.sleep(1_000);
+  assert.match((await endings(client)).join(), /^[^,]*hourly[^,]* failed$/);
+});
+
 scenario("a follower must be a task type of the same client, or a name", async ({ q }, world) => {
   assert.throws(() => q.tasks.type("job", { whenEnded: { failed: () => {} } }), /whenEnded.failed .* give a task type/);
   const failed = addClient(world).q.tasks.type("alert");
