@@ -266,7 +266,7 @@ scenario("a scheduled task has a follower, and a schedule refuses the options wi
       /unique .* not supported in a schedule; use overlap/,
     ],
     [{ whenEnded: BOTH.whenEnded }, /whenEnded.*set it in the task type's workers/],
-  ])
+  ] as const)
     await assert.rejects(schedules.put("hourly", { ...hourly, ...options }), { code: "INVALID_ARGUMENT", message });
   await using _worker = startJobs(client);
   await schedules.put("hourly", hourly);

@@ -21,7 +21,7 @@ test("a cancellation over HTTP gets a follower", async (t) => {
 for (const [name, value, cause] of [
   ["debounce", DEBOUNCE, /cannot be combined with debounce|unknown option "start.debounce"/],
   ["unique", UNIQUE, /unique with key "k" is not supported/],
-]) {
+] as const) {
   test(`${name} is refused with its cause, from a caller and from submitOptions`, async (t) => {
     const type = idle();
     const [plain, adding] = [await serve(t, type), await serve(t, type, { submitOptions: () => ({ [name]: value }) })];

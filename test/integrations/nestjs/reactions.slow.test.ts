@@ -40,6 +40,6 @@ test("@Scheduled refuses the options with their cause", () => {
     [{ whenEnded: { failed: "alert" } }, /set it in the task type's workers/],
     [{ debounce: { key: "k", windowMs: 1, maxWaitMs: 1 } }, /each occurrence is a task with its own ID/],
     [{ unique: { key: "k", until: "finished", onConflict: "replace" } }, /not supported in a schedule/],
-  ])
+  ] as const)
     assert.throws(() => Scheduled("hourly", { everyMs: 3_600_000, ...options }), { code: "INVALID_ARGUMENT", message });
 });

@@ -45,7 +45,8 @@ test("a move neither repeats nor loses a follower or an item", { skip: missing(P
       const worker = job.work(() => {});
       await cancel(job, `followed ${at}`);
       const check = async () => {
-        assert.deepEqual((await inputsOf(alert)).map(({ id }) => id).sort(), due.toSorted());
+        const followed: string[] = (await inputsOf(alert)).map(({ id }) => id);
+        assert.deepEqual(followed.sort(), due.toSorted());
         assert.equal(await q.kv.count({ prefix: "task/job//ended/" }), 0);
         assert.equal(await q.kv.count({ prefix: "task/job//ended-checked/" }), 1);
       };

@@ -20,7 +20,7 @@ function mixed(name, body) {
 }
 
 mixed("its failure and its cancellation get one follower each, with a warning", async ({ q, old, sleep, warnings }) => {
-  const followed = [];
+  const followed: string[] = [];
   q.tasks.type("alert").work(({ id, state }) => void followed.push(`${id} ${state}`));
   const job = q.tasks.define("job", () => null, { whenEnded: { failed: "alert", cancelled: "alert" } });
   const first = job.start();
