@@ -9,7 +9,10 @@ import { schemaName } from "./sql/schema.ts";
 
 /** Options of `connect`. */
 export interface PostgresOptions extends QuorateOptions, Omit<BackendOptions, "sessionTtlMs"> {
-  /** The schema that holds Quorate's tables. It is created on first use. Default: the URL's `?schema=`, or `quorate`. */
+  /**
+   * The schema that holds Quorate's tables. It is created on first use. Default: the URL's `?schema=`, or `quorate`. A new
+   * store is refused if only the URL chooses `public`.
+   */
   readonly schema?: string;
   /** Enables TLS for the URL and for `listenUrl`, in place of their `sslmode`. A pool has its own `ssl` setting. */
   readonly tls?: TlsOptions;

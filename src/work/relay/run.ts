@@ -29,7 +29,7 @@ export interface RelayOptions {
   readonly untilEmpty?: boolean;
   /** Maximum number of messages in flight, 1 to 1000; default 256. Lower it for large messages. */
   readonly prefetch?: number;
-  /** Stops the relay, as `drain()` does. */
+  /** Stops the relay, as `drain()` does. Sends in flight get 5 s to finish. */
   readonly signal?: AbortSignal;
   /** Called with each transient error before the relay retries. If it throws, the relay stops with that error. */
   readonly onRetry?: (error: unknown) => void;

@@ -62,8 +62,9 @@ export interface TaskContext<State = unknown> {
    */
   effect(this: void, key: string, value: Encoded): void;
   /**
-   * Adds a line to the log that `TaskHandle.logs` and the dashboard show. The values are joined with spaces, objects as
-   * JSON. A replay adds no line, nor does a run that has ended. A task keeps its latest lines, up to 128 KiB.
+   * Adds a line to the log that `TaskHandle.logs` and the dashboard show. The values are joined with spaces: objects as
+   * JSON, and an error as its stack, with up to 12 causes and inner errors in all. The type's codec only encrypts them.
+   * A replay adds no line, nor does a run that has ended. A task keeps its latest lines, up to 128 KiB.
    */
   log(this: void, ...values: unknown[]): void;
   /** Returns the task's key, priority, submission time and attempt limit, without a request. */
