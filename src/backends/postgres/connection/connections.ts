@@ -60,6 +60,7 @@ export class Connections {
   #reserved: 0 | 1 = 0;
   #idleTimer: Scheduled | null = null;
   #takenAt = 0;
+  #timedOutAt = Number.NEGATIVE_INFINITY;
   #isClosed = false;
   #keepsIdle = true;
 
@@ -158,6 +159,7 @@ export class Connections {
   release(loan: Loan, isUsable: boolean): void {
     this.#loans[loan.queue].delete(loan);
     this.#loans[loan.purpose].delete(loan);
+    if (isUsable && this.#clock.now() - loan.since < OVERDUE_MS) this.#timedOutAt = Number.NEGATIVE_INFINITY;
     this.#takeBack(loan.connection, loan.purpose, isUsable);
   }
 
@@ -167,6 +169,7 @@ export class Connections {
    */
   distrustIdle(): void {
     const { lease, longPoll } = this.#loans;
+    this.#timedOutAt = this.#clock.now();
     this.#closeIdle((_, at) => at >= this.#reserved - lease.size - longPoll.size);
   }
 
@@ -203,6 +206,7 @@ export class Connections {
       oldestLeaseAt: oldestLease?.since ?? null,
       isRefused: this.limit.refusal !== null,
       isStalled: this.#openings.isOverdue && open > 0,
+      timedOutAt: this.#timedOutAt,
       isBusy: this.#limits.isEager || this.#demand.isHigh,
     };
   }

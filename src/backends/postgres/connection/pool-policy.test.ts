@@ -20,6 +20,7 @@ function pool({ idleMs = [], call = 0, background = 0, lease = 0, longPoll = 0, 
     oldestLeaseAt: lease > 0 ? NOW - leaseMs : null,
     isRefused: false,
     isStalled: false,
+    timedOutAt: -Infinity,
     isBusy: false,
     ...rest,
   };
@@ -89,6 +90,12 @@ test("a lease's substitute has responded since the lease asked, and a call's may
   assert.equal(chooseSubstitute(pool({ idleMs: [900] }), "lease", NOW - 200), null);
   assert.equal(chooseSubstitute(pool({ idleMs: [900], call: 1, open: 1 }), "call", NOW - 200), 0);
   assert.equal(chooseSubstitute(pool({ idleMs: [900], call: 2, open: 2 }), "call", NOW - 200), null);
+});
+
+test("for a while after a timeout, a call leaves the last connection to leases, unless the server has refused another", () => {
+  const after = (ms, rest) => choose(pool({ idleMs: [0], timedOutAt: NOW - ms, ...rest }), "call", true);
+  assert.deepEqual([after(9_999, { isStalled: true }), after(10_000, { isStalled: true })], ["wait", 0]);
+  assert.equal(after(0, { isRefused: true }), 0);
 });
 
 test("the pool shrinks to three connections after a load, and to two after 30 s without use", () => {

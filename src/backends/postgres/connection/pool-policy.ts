@@ -18,6 +18,8 @@ const MAX_RESERVED = 4;
  * as much as dozens of statements, because it compiles and plans each function again.
  */
 const IDLE_MS = 30_000;
+/** After a timeout, calls leave the last connection to leases for this long, unless a statement succeeds promptly. */
+const CAUTION_MS = 10_000;
 
 export interface PoolState {
   readonly now: number;
@@ -41,6 +43,8 @@ export interface PoolState {
   readonly isRefused: boolean;
   /** Whether some connections work, while a new one is overdue. */
   readonly isStalled: boolean;
+  /** When a statement last timed out, or -Infinity if one has succeeded promptly since. */
+  readonly timedOutAt: number;
   /** Whether the load has lasted long enough to open more connections. */
   readonly isBusy: boolean;
 }
@@ -114,10 +118,15 @@ function mustMakeDo({ isRefused, connections }: PoolState): boolean {
   return isRefused && connections > 0;
 }
 
-/** Calls leave a connection to leases, unless it is the only one that the pool can get. */
-function idleForCall({ idle, loans, reserved, open }: PoolState, isFull: boolean): number | null {
+/**
+ * Calls leave a connection to leases, unless it is the only one that the pool can get. Just after a timeout, the server may
+ * be slow instead of full, and the next timeout would close that connection too.
+ */
+function idleForCall(state: PoolState, isFull: boolean): number | null {
+  const { idle, loans, reserved, open } = state;
   const isSpare = idle.length + loans.lease + loans.longPoll > reserved;
-  return idle.length > 0 && (isSpare || (isFull && open === 1)) ? idle.length - 1 : null;
+  const mayBeSlow = !state.isRefused && state.now < state.timedOutAt + CAUTION_MS;
+  return idle.length > 0 && (isSpare || (isFull && open === 1 && !mayBeSlow)) ? idle.length - 1 : null;
 }
 
 function idleSince({ idle }: PoolState, time: number): number | null {
