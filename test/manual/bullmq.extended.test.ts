@@ -1,20 +1,18 @@
-/** Runs the migration page's recipe against BullMQ on a real Redis. */
+/** Runs examples/move-bullmq-jobs.js against BullMQ on a real Redis. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { createRequire } from "node:module";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
+import { moveJobs } from "../../examples/move-bullmq-jobs.js";
 import { start } from "../../src/index.ts";
 import { REDIS, RedisServer } from "../backends/redis/server.ts";
 import { fromNpm } from "../support/install.ts";
 import { missing } from "../support/programs.ts";
-import { codeOn } from "./page.ts";
 
 const BULLMQ = fromNpm("BullMQ", ["bullmq@6.9.14", "ioredis@6.2.0"]);
 const DAY = 86_400_000;
-const { source } = codeOn("docs/migrating/bullmq.md").find((code) => code.source.text.includes("function moveJobs"));
-const { moveJobs } = await import(`data:text/javascript,${encodeURIComponent(source.text)}`);
 
 describe("moving jobs from BullMQ", { skip: missing(REDIS) || missing(BULLMQ) }, () => {
   let [server, redis, bullmq, q, dataDir] = [];

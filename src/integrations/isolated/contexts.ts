@@ -4,7 +4,16 @@ import type { ReceivedMessage } from "../../work/api/interfaces.ts";
 import type { RunningStep } from "../../work/tasks/run/workflow-context.ts";
 import type { TaskContext } from "../../work/tasks/store/task-context.ts";
 
-/** A task's context in a child process. It has no durable steps. */
+/**
+ * A task's context in a child process. It has no durable steps.
+ *
+ * It differs from the context in a worker:
+ * - With invalid arguments, `effect()` aborts the call, and the methods of `guard` reject, instead of throwing.
+ * - After the handler has ended, methods that return a promise reject with `FENCED`, and the others do nothing.
+ * - A method blocks while the pipe to the worker is full.
+ * - With more than 128 reports in flight, further ones wait in the child, which sends ten a second until the handler
+ *   yields. Of consecutive progress values, only the latest is sent.
+ */
 export interface IsolatedTask<State = unknown> extends TaskContext<State> {}
 
 /** A step's context in a child process. */

@@ -24,7 +24,15 @@ export interface IsolatedOptions {
   readonly killAfterMs?: number;
   /** How long a child may take to load the module. Default 30,000. */
   readonly loadTimeoutMs?: number;
-  /** The runtime's flags for a child. Default: those of this process that affect loading, warnings and certificates. */
+  /**
+   * The runtime's flags for a child. Default: those of this process that affect loading, warnings and certificates.
+   *
+   * Those are `--import`, `--require`, `--loader`, `--conditions`, `--preserve-symlinks`, `--enable-source-maps`,
+   * `--no-warnings`, `--no-deprecation`, `--disable-warning`, the `--use-*-ca` flags, and the switches for `strip-types`,
+   * `transform-types`, `require-module` and `detect-module`. Bun adds `--preload`, `--define`, `--tsconfig-override`,
+   * `--install`, `--no-install` and `--no-env-file`. Deno does not reveal its flags, so a child inherits none, and this
+   * option takes those of `deno eval`.
+   */
   readonly execArgv?: readonly string[];
 }
 

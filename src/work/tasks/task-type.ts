@@ -259,6 +259,13 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
    * Starts a worker whose handler gets up to `size` tasks, for one bulk insert or API call. It calls `complete`, `fail`
    * or `snooze` on each. If it throws, it is called again with each half of the batch, until the task that
    * causes the error is alone. Only that one uses an attempt.
+   *
+   * If the handler returns an array, each remaining task gets its entry as its result, or fails if that is an error. With
+   * `Promise.allSettled()`, reject with an `Error`, and store a result of the form `{ status: "rejected", reason }` with
+   * `complete()`. If the reason is a string, and the other entries do not show whether it comes from
+   * `Promise.allSettled()`, the task fails without a retry.
+   *
+   * Any worker continues an interrupted splitting.
    */
   workBatch<State = unknown>(
     handler: TaskBatchHandler<Parsed, Out, State>,
@@ -324,6 +331,10 @@ export class TaskType<In, Out, Parsed = In, Messages extends TaskMessages = Task
   /**
    * Changes one key's concurrency or rate, or pauses the key until a time, for all workers. An omitted field stays as it
    * is, and null restores the type's `perKey`. Returns the key's override. Idempotent. Unknown fields are rejected.
+   *
+   * Ready tasks and retries obey an override as soon as their worker sees it. After its removal, tasks that it had
+   * admitted still start. Running tasks finish, and those that started without any concurrency limit do not count toward
+   * a new one. Setting or removing a rate starts a new window, unless the override keeps its `windowMs`.
    */
   setLimits(key: string, limits: KeyLimitChanges, options?: CallOptions): Promise<KeyOverride> {
     return setLimits(this.#typeContext, key, limits, options);

@@ -63,8 +63,7 @@ class Reader {
     const app = new Application(t);
     execFileSync("cp", ["-a", project, app.directory]);
     const reader = new Reader(app, { ...ports, 3000: await freePort() });
-    for (const file of ["store.ts", "web.ts", "worker.ts", "order.ts", "approve.ts"])
-      app.write(`${PROJECT}/${file}`, reader.block(`// ${file}`));
+    for (const file of ["store.ts", "web.ts", "worker.ts"]) app.write(`${PROJECT}/${file}`, reader.block(`// ${file}`));
     app.write(`${PROJECT}/tsconfig.json`, reader.block("{"));
     return reader;
   }
@@ -183,42 +182,19 @@ async function killPrintingWorker(reader: Reader, workers: readonly Running[]): 
   return survivor;
 }
 
-/** Step 5. `worker` is the one that has survived step 4. */
-async function killWorkflow(reader: Reader, worker: Running): Promise<void> {
-  worker.output = "";
-  const first = reader.start(reader.block("node order.ts"));
-  await first.prints(/\n/);
-  const withReceipt = (start: string): string =>
-    reader.block(start).replace("815", /\d+/.exec(first.output)?.[0] ?? "");
-  const waits = async (): Promise<void> => {
-    const task = await reader.dashboard("getTask", { type: "order", id: "order-1" });
-    const steps = task.steps.map(({ name, state }) => `${name}: ${state}`);
-    assert.deepEqual([task.state, ...steps], ["waiting", "charge: done", "approval: waiting"]);
-  };
-  await eventually("the order waits for its approval", waits, { ...WAIT, everyMs: 250 });
-  await interrupt(first);
-  assert.equal(first.output, withReceipt("Charged"));
-
-  for (const commands of [reader.block("node approve.ts"), reader.block("node order.ts")]) {
-    assert.equal(await reader.run(`exec 2>&1; ${commands}`), withReceipt("Printed"));
-    assert.equal(worker.output, reader.block("invoice:").replaceAll("invoice", "poster"));
-  }
-}
-
 async function stop(reader: Reader, web: Running, worker: Running): Promise<void> {
   assert.equal(web.output, reader.block("Dashboard:"));
   await interrupt(web);
   await interrupt(worker);
 }
 
-async function followSteps3To5(reader: Reader, whileRunning?: () => Promise<void>): Promise<void> {
+async function followSteps3And4(reader: Reader, whileRunning?: () => Promise<void>): Promise<void> {
   const web = await reader.startWeb();
   const workers = await Promise.all([reader.startWorker(), reader.startWorker()]);
   await printTwoDocuments(reader, workers);
   await queueBook(reader);
   await whileRunning?.();
   const survivor = await killPrintingWorker(reader, workers);
-  await killWorkflow(reader, survivor);
   await stop(reader, web, survivor);
 }
 
@@ -240,7 +216,7 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
   const embedded = t.test("embedded", async (t) => {
     const reader = await Reader.create(t, project);
     await reader.checkTypes();
-    await followSteps3To5(reader);
+    await followSteps3And4(reader);
   });
 
   const hostKilled = t.test("embedded, if the killed worker hosts the directory", async (t) => {
@@ -262,10 +238,10 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     await reader.run(reader.block("sudo").replace("sudo -u postgres psql", psql));
     reader.replaceStore(reader.block('export const q = await (await import("quorate/postgres"))'));
     await reader.checkTypes();
-    await followSteps3To5(reader);
+    await followSteps3And4(reader);
     assert.equal(
       await reader.run("ls"),
-      "approve.ts\nnode_modules\norder.ts\npackage-lock.json\npackage.json\nstore.ts\ntsconfig.json\nweb.ts\nworker.ts\n",
+      "node_modules\npackage-lock.json\npackage.json\nstore.ts\ntsconfig.json\nweb.ts\nworker.ts\n",
     );
   });
 
@@ -276,7 +252,7 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     await dev.prints(/^Ready/m);
     reader.replaceStore(reader.block("export const q = await quorate.connect"));
     await reader.checkTypes();
-    await followSteps3To5(reader, async () => {
+    await followSteps3And4(reader, async () => {
       assert.equal((await reader.dashboard("getCluster", {})).members.length, 3);
       process.kill(Number(execFileSync("pgrep", ["-f", `listen-client-urls=http://127.0.0.1:${base} `])), "SIGKILL");
       await dev.prints(/m1 has restarted/);
@@ -285,7 +261,5 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
   });
 
   await Promise.all([embedded, hostKilled, postgres, cluster]);
-  // The test needs no Docker.
-  const notRun = [...unused].map((text) => text.split(" ", 2).join(" "));
-  assert.deepEqual(notRun, ["docker run"], "only this block may be left out");
+  assert.deepEqual([...unused], [], "no block may be left out");
 });

@@ -27,7 +27,10 @@ export interface TaskStepOptions {
   readonly attempts?: number;
   /** The backoff between the step's attempts. The type's `steps.localBackoffMs` and `steps.retryWithinLimits` decide where it waits. */
   readonly retry?: HandlerRetry;
-  /** Gets what the function has thrown. If it returns false, that error is final, like a `NonRetryableError`. */
+  /**
+   * Gets what the function has thrown. If it returns false, that error is final, like a `NonRetryableError`. If it throws
+   * or returns a promise, the step is retried, with a warning.
+   */
   retryIf?(this: void, error: unknown): boolean;
   /** Aborts the `signal` of an attempt after this many ms, and fails it with `TIMEOUT`; default: no limit. */
   readonly timeoutMs?: number;

@@ -54,13 +54,21 @@ export interface TaskWorkerOptions {
   /**
    * Records the starts of concurrent tasks with `attempts: 1` in one write, which is much faster; default false. A crash
    * still repeats none of them, but can fail up to `concurrency` tasks whose handlers were never called, instead of one.
-   * With or without it, a task that must run at most once also needs `onShutdown: "finish"`.
    */
   readonly sharedStarts?: boolean;
   /**
    * Starts a task that this client submits directly on this worker, if it has a free handler and no other task is waiting
    * for it; default false. This lowers the latency, but other workers get fewer of this client's tasks.
    * `run()` does this without the option.
+   *
+   * Either way, a task goes through the queue if:
+   * - the worker is starting, has no free handler or has other tasks to claim. An expired claim or a lost notification
+   *   can hide a waiting task for about a second;
+   * - the type is paused or has `perType` limits, or the worker has a `sharedLimit` or a batch handler;
+   * - it is among concurrent submissions that exceed 32 or the free handlers, or shares its write with an earlier one
+   *   that takes the queue;
+   * - it has `key`, `delayMs`, `after`, `affinity`, `debounce`, `unique`, a single attempt or an input over 64 KiB;
+   * - it comes from a transaction, a schedule, `task.spawn()`, `send()` or `retry()`.
    */
   readonly eagerStart?: boolean;
   /** A limit on running tasks that this worker shares with others of its process, of any type. It turns off `eagerStart`. */

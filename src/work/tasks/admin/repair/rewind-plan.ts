@@ -28,7 +28,12 @@ export interface RewindChoices {
    * so that the task waits for new ones.
    */
   readonly messages: "keep" | "discard";
-  /** Whether a repeated sleep starts again, or keeps its due time; default `"restart"`. */
+  /**
+   * Whether a repeated sleep starts again, or keeps its due time; default `"restart"`.
+   *
+   * In a race, a kept message that had arrived in time wins again, even if the sleep is overdue by now. The sleep waits
+   * up to a minute for the repeated steps of the message's branch, but not for a child or another wait.
+   */
   readonly sleeps?: "restart" | "keep";
   /** Further rewinds of this task with the same ID change nothing; default: a generated ID. */
   readonly id?: string;

@@ -57,6 +57,14 @@ export interface KeyLimits {
   /**
    * Serves the keys round-robin within a priority, so that one key's backlog does not delay the others; default false.
    * A lone key still uses all workers. Workers then do not prefetch, and ignore the `affinity` of tasks with a key.
+   *
+   * It works with or without other limits. In one round, each key that has waiting tasks starts about one.
+   * - Delayed tasks become ready in the order in which they are due, whatever their keys.
+   * - After a retry, a sleep or a dependency, a task starts in about one round. Retries that have kept their slot get one
+   *   extra start in each round.
+   * - Tasks without a key, and those of a worker that has crashed, drained or become unavailable, together get up to half
+   *   of the starts, oldest first. With hundreds of waiting keys, they can wait for a whole round.
+   * - The first few tasks of a new worker can all belong to one key.
    */
   readonly fair?: boolean;
   /**
@@ -160,6 +168,9 @@ export interface TaskOptions<
   /**
    * Limits shared by all tasks of the type, in addition to `perKey`; default: none. Set it in every worker; producers do not
    * need it. Workers then do not prefetch, and ignore `affinity` and `eagerStart`.
+   *
+   * Tasks beyond the limit stay `ready`, but are not `runnable`. A fractional `concurrency` is rounded down, and
+   * `Infinity` means no limit. When workers restart with another rate, a window that is open keeps its length.
    */
   readonly perType?: TypeLimits;
   /**
@@ -195,6 +206,11 @@ export interface TaskOptions<
    * receives the schema's output, which is the same in every replay. Other names are not checked.
    *
    * They also type these calls. If you give `define` or `type` any type argument, give `typeof messages` as the last.
+   *
+   * A replay applies the schema again if the output cannot be stored: it has an instance that the schema made, such as a
+   * `Decimal` or a `Map`, is too large, or its codec cannot hold JSON. In a `receive` with a timeout, an output of `null`
+   * becomes `undefined`. A schema that throws, instead of reporting issues, fails the call or the attempt, and a stored
+   * message stays pending.
    */
   readonly messages?: Messages;
 }
@@ -285,6 +301,16 @@ export interface SubmitOptions extends CallOptions {
   /**
    * While another task of this type holds the same unique key, nothing is submitted, and the handle is that task's, with
    * `duplicate` set. Unlike an `id`, the key is free as soon as its task has ended. Not with `debounce`, or in `tx.on()`.
+   *
+   * With other options:
+   * - An `id` that is in use returns its task. Otherwise a duplicate returns the holder, and its own ID stays unused.
+   *   Each holder has its own ID, so earlier results stay visible. A later task with that ID does not inherit the key.
+   * - The key is held while the task waits, but is free once `queueMs` has expired. Until a worker records that failure,
+   *   `reschedule()` can revive the task beside a new holder.
+   * - A duplicate succeeds on a full queue.
+   * - `submitAll` stores the first task of each key. Tasks without `unique` can overtake those with it.
+   * - With prefetching or a batch handler, `"started"` can admit another task before the handler is called.
+   * - After `continueWith` or `rewind()`, `"finished"` keeps the key, and `"started"` does not take it again.
    */
   readonly unique?: UniqueOptions;
 }

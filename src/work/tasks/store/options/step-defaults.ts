@@ -25,6 +25,16 @@ export interface TaskStepDefaults {
    * Treats a step's retry like a task's: it obeys rates and pauses, and its backoff keeps the `perKey` slot but frees those
    * of `perType` and a `SharedLimit`. Where one of these applies, even a backoff within `localBackoffMs` suspends the task,
    * so acquire limiters inside the step. Default: true.
+   *
+   * With false, while a step's service fails:
+   * - The step's further attempts count toward no `rate`, so the service can get many times its limit.
+   * - Pausing the type or the key does not stop them, and tasks can fail during the pause. To stop them, pause the type,
+   *   and then drain and restart its workers.
+   * - Waiting tasks keep their slots of `perType.concurrency` and of a `SharedLimit`, which can stop healthy tasks, even
+   *   of other types.
+   * - `unavailable()` in a step rejects the handler's pending calls, so `catch` and `finally` run although the task
+   *   continues later.
+   * - A backoff beyond `localBackoffMs` frees the `perKey` slot, so the key's next task can overtake this one.
    */
   readonly retryWithinLimits?: boolean;
 }
