@@ -1,8 +1,9 @@
 /** What a confirmation names, and what the tabs of a filtered list count, on the virtual clock. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
+import { mock, test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { getTask } from "../../../src/dashboard/server/routes/task-details.ts";
+import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
 import { affectedBy, countFiltered } from "../../../src/work/operations.ts";
 import { addClient } from "../../jobs/program.ts";
 import { startFamily } from "./related-data.ts";
@@ -56,6 +57,29 @@ scenario("selected tasks are not named again, and a limit is stated", async ({ q
   const many = await reports.submitAll(Array.from({ length: 251 }, () => ({ input: null })));
   const references = many.map(({ id }) => ({ type: "import-report", id }));
   assert.ok((await affectedBy("cancel", references, operator)).isPartial);
+});
+
+scenario("the search for dependants takes few round trips beside many blocked tasks", async ({ q, operator }) => {
+  const first = await q.tasks.type("first").submit(null, { id: "a" });
+  await q.tasks.type("next").submitAll(Array(1_000).fill({ input: null, after: [first] }));
+  const range = mock.method(q.store, "range");
+  const { dependants } = await affectedBy("cancel", [{ type: "first", id: "a" }], operator);
+  assert.equal(dependants.length, 1_000);
+  assert.ok(range.mock.callCount() <= 15, `${range.mock.callCount()} reads`);
+});
+
+scenario("a role that may not read all types is told that there may be other dependants", async ({ q, operator }) => {
+  const type = q.tasks.type("own");
+  const after = [await type.submit(null, { id: "a" })];
+  await type.submit(null, { id: "visible", after });
+  await q.tasks.type("secret").submit(null, { after });
+  const range = q.store.range.bind(q.store);
+  const denied = new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "permission denied");
+  q.store.range = (request, options) =>
+    request.key.startsWith("task/own/") ? range(request, options) : Promise.reject(denied);
+  q.store.grantedRanges = async () => [{ key: "task/own//", rangeEnd: "task/own/0" }];
+  const affected = await affectedBy("cancel", [{ type: "own", id: "a" }], operator);
+  assert.deepEqual([byJoin(affected), affected.isPartial], [{ visible: "all" }, true]);
 });
 
 scenario("a member names its parent and its group", async ({ q, sleep, operator }) => {

@@ -4,6 +4,7 @@
  */
 
 import { OperationContext } from "../../../client/context/operation-context.ts";
+import { hasKeys } from "../../../client/kv/list-names.ts";
 import { textOfPart } from "../../../client/kv/names.ts";
 import { prefixRange } from "../../../client/kv/requests.ts";
 import { scanRange } from "../../tasks/admin/listing/record-scan.ts";
@@ -34,8 +35,6 @@ export interface Affected {
 const MAX_PARENTS = 250;
 const MAX_CHILDREN = 2_000;
 const MAX_BLOCKED = 5_000;
-/** A task can list 4,096 dependencies. */
-const BLOCKED_PER_READ = 32;
 
 type Dependant = TaskReference & Blocked;
 
@@ -107,6 +106,8 @@ class Search {
   }
 
   async readBlocked(): Promise<Dependant[]> {
+    // `namesOf` omits the types that this role may not read, and they can have dependants too.
+    await this.#unlessDenied(hasKeys(this.#operator.q.store, "task/", this.#ctx.callOptions()));
     const names = (await this.#unlessDenied(namesOf("task", this.#operator))) ?? [];
     if (names.length > MAX_NAMES) this.isPartial = true;
     const found = await mapBatched(names.slice(0, MAX_NAMES), (type) => this.#unlessDenied(this.#blockedOf(type)));
@@ -143,7 +144,7 @@ class Search {
   async #blockedOf(type: string): Promise<Dependant[]> {
     const { store, keys } = this.#contextOf(type);
     const [range, found] = [prefixRange(keys.allBlocked), [] as Dependant[]];
-    for await (const { kvs } of scanRange(store, range, { maxPage: BLOCKED_PER_READ }, () => this.#ctx.callOptions())) {
+    for await (const { kvs } of scanRange(store, range, {}, () => this.#ctx.callOptions())) {
       for (const { key, value } of kvs)
         found.push({ ...decodeBlocked(key, value), type, id: textOfPart(key.slice(keys.allBlocked.length)) });
       if (!this.#spend("blocked", kvs.length)) break;
