@@ -23,7 +23,7 @@ test("task status says what holds a task without reading its input", async (t) =
   await q.tasks.type("large").submit("x".repeat(1_000_000), { id: "a" });
   const spies = ["range", "txn"].map((method) => t.mock.method(RemoteStore.prototype, method));
   assert.match(await succeeds("task status large a", env), /^waiting\t0\tno worker of type "large"/);
-  const replies = await Promise.all(spies.flatMap(({ mock }) => mock.calls.map(({ result }) => result)));
+  const replies = await Array.fromAsync(spies.flatMap(({ mock }) => mock.calls.map(({ result }) => result)));
   const bytes = JSON.stringify(replies, (_, value) => (typeof value === "bigint" ? 0 : value)).length;
   assert.ok(bytes > 0 && bytes < 50_000, `${bytes} bytes`);
 });
