@@ -84,7 +84,7 @@ export function addRestore(program: Command, terminal: Terminal): void {
     .option("--no-users", "restore only keys and leases, even if that leaves them without authentication");
   setHelp(
     command,
-    "Restore a backup into an empty cluster or PostgreSQL schema. The revision is raised first, so that new fencing tokens exceed all earlier ones, and authentication is enabled before any key is written. Into etcd, the command exits with 1 until you have raised the revision.",
+    "Restore a backup into an empty cluster or PostgreSQL schema. The revision is raised first, so that new fencing tokens exceed all earlier ones, and authentication is enabled before any key is written. Into etcd, the command exits with 1 until you have raised the revision. To restore into an embedded store, create its directory with start({ dataDir, shared: true }), and pass --data-dir.",
     [
       "quorate restore /var/backups/quorate.jsonl",
       "quorate restore /var/backups/quorate.jsonl --endpoints postgres://app@127.0.0.1/shop",
