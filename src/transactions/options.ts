@@ -9,7 +9,12 @@ import * as is from "../shared/arguments/rules.ts";
 export interface TransactionsOptions {
   /** Interval between recovery passes for other processes' in-doubt transactions, in ms; default 10 s. */
   readonly sweepMs?: number;
-  /** How long transaction outcomes are retained, in ms; default one hour. 0 disables the audit log. */
+  /**
+   * How long transaction outcomes are retained, in ms; default one hour. 0 disables the audit log.
+   *
+   * A record names the participants that failed, refused or did not respond, with up to 200 characters of their errors.
+   * It also has the reason for a cancellation, and the message of an abort's cause.
+   */
   readonly auditMs?: number;
   /** How long background recovery leaves a prepared three-phase transaction to its coordinator, in ms; default 5 s. */
   readonly takeoverMs?: number;

@@ -16,9 +16,19 @@ import type { SecureAgentOptions } from "../../shared/node/secure-agent.ts";
 
 /** Options of both `hdfs` and `s3`. */
 export interface RemoteStorageOptions {
-  /** How long the first call waits for the server to respond, in ms. Default 5000. */
+  /**
+   * How long the first call waits for the server to respond, in ms. Default 5000.
+   *
+   * On HDFS, each NameNode gets this long.
+   */
   readonly connectTimeoutMs?: number;
-  /** How long a call waits for the server without making progress, in ms. Default 60,000. */
+  /**
+   * How long a call waits for the server without making progress, in ms. Default 60,000.
+   *
+   * A multipart S3 upload gets this long for each 8 MiB in flight. An upload makes progress whenever its socket accepts
+   * another 256 KiB; with an S3 `client` of your own, that needs the SDK's default HTTP handler. Time spent waiting for
+   * your source or reader does not count.
+   */
   readonly requestTimeoutMs?: number;
   /** A private CA or a client certificate for `https://` URLs. */
   readonly tls?: TlsOptions;

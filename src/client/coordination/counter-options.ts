@@ -1,4 +1,10 @@
-/** How a counter is stored: in a single key, or in one key per writing client, so that additions do not conflict. */
+/**
+ * How a counter is stored: in a single key, or in one key per writing client, so that additions do not conflict.
+ *
+ * A counter can be converted while other clients use it. `quorate counter` never converts it. With a key per writer,
+ * `set()`, a 65th writer or a huge number merges the keys, which delays additions briefly, or by 500 ms if the merge is
+ * interrupted.
+ */
 export type CounterLayout = "single" | "per-writer";
 
 /** Options for a counter. */

@@ -152,6 +152,11 @@ export class Election {
    * Runs `lead` whenever this candidate is elected, and campaigns again after losing leadership. Resolves when the
    * signal aborts, the client closes, or `lead` returns without being interrupted. Rejects with `CLOSED` if an embedded
    * member fails.
+   *
+   * When the client closes, a leader's call settles after the client's task handlers, saga steps and transactions, or
+   * 100 ms before the limit of `close()`, so the code after it can free what they use. It does not wait for them if its
+   * `signal` option aborts, or if a handler that began before the call still runs, because that handler may be awaiting
+   * it.
    */
   keepLeading(lead: LeaderWork<Leadership>, value?: string, options?: KeepLeadingOptions): Promise<void> {
     return keepLeading(this.#source.store, (call) => this.campaign(value, call), lead, options);

@@ -128,6 +128,12 @@ export class Hold implements HeldLock {
   /**
    * Releases the resource, and resolves when others can acquire it. Even if this call rejects, the release continues in
    * the background until it succeeds or the session ends.
+   *
+   * You need not await it: it aborts `signal` at once, and saves the caller a replicated write. Await all protected
+   * work first, and handle the rejection. Until the release commits, `acquire()` waits, `tryAcquire()` returns null and
+   * `status()` shows the old holder, even in this client. Await `q.close()` before the process exits, or the lock can
+   * stay taken until its TTL ends.
+   *
    * @throws QuorateError `TIMEOUT`, `ABORTED`
    */
   release(options?: CallOptions): Promise<void> {

@@ -54,6 +54,11 @@ const MAX_NAMES = 5;
  * Counts plain and encrypted values, and says whether `allowPlaintext`, a key or the codec can be removed. It needs no key,
  * and reads the whole store in pages. It does not see backups, brokers, earlier revisions, open transactions, or a client
  * that has not used a task type, queue or topic in its current session.
+ *
+ * Values include finished tasks, dead letters, a topic's retained messages, schedules, PostgreSQL's inbox, and the
+ * results that parents keep of a type's tasks. Plain errors and log lines are not counted, because every client can
+ * read them.
+ *
  * @param client from `start` or `connect`, with permission to read all keys
  * @throws QuorateError `PERMISSION_DENIED`; `COMPACTED` if the store discards the revision during the scan: call it again
  */

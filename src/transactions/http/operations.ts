@@ -64,6 +64,9 @@ const OPERATION: Spec<ServiceOperationOptions<unknown, unknown>> = { input: requ
  * Returns the `work` for a `participantHandler`, which runs the operation that a call names. A call with another name
  * fails with `NOT_FOUND`.
  *
+ * With TypeScript's `isolatedDeclarations`, annotate the functions' results, and export `ServiceWork<Handle, typeof
+ * operations>`.
+ *
  * @throws QuorateError `INVALID_ARGUMENT`
  * @example
  * ```ts

@@ -1,5 +1,5 @@
 /**
- * The HTTP messages between a coordinator and a service. `docs/transactions/http-protocol.md` specifies them for
+ * The HTTP messages between a coordinator and a service. `docs/internals/http-protocol.md` specifies them for
  * implementations in other languages.
  *
  *     POST <url>/branches/<transaction>/<operation>      POST <url>/in-doubt      POST <url>/records/<operation>

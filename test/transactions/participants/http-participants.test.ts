@@ -460,7 +460,7 @@ test("an HTTP participant enforces the size and branch limits, and rejects inval
 });
 
 test("the signatures match the examples in the protocol reference", async () => {
-  const page = readFileSync(new URL("../../../docs/transactions/http-protocol.md", import.meta.url), "utf8");
+  const page = readFileSync(new URL("../../../docs/internals/http-protocol.md", import.meta.url), "utf8");
   const [request, response] = [...page.matchAll(/quorate-signature: ([0-9a-f]{64})\n\n(.*)\n/g)];
   const signatures = new Signatures(SECRET);
   const bytes = (text = ""): Uint8Array => new TextEncoder().encode(text);

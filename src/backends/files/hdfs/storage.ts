@@ -29,6 +29,12 @@ const CREATE: Query = { op: "CREATE", createflag: "CREATE,SYNC_BLOCK", overwrite
  *
  *     hdfs(["http://nn1:9870/data/files", "http://nn2:9870/data/files"], { user: "reports" })
  *
+ * `webhdfs://reports@nn1,nn2/data/files` is the same storage in one URL, and `swebhdfs://` uses TLS. The default ports
+ * are 9870 and 9871.
+ *
+ * After a failover, calls look for the active NameNode for up to `requestTimeoutMs`, and running uploads continue. In
+ * safe mode, reads work, uploads fail with `UNAVAILABLE`, and deletions wait for up to `requestTimeoutMs`.
+ *
  * @param urls the HTTP address of every NameNode. The path is the root directory; default `/quorate`
  * @throws QuorateError `INVALID_ARGUMENT`
  */

@@ -30,6 +30,8 @@ const UPLOAD_SUFFIX = /\.upload-[\da-f]{16}\.tmp$/;
  *
  *     s3({ bucket: "reports", prefix: "files", region: "eu-west-1" })
  *
+ * It never destroys a `client` that you pass.
+ *
  * @throws QuorateError `INVALID_ARGUMENT`
  */
 export function s3(options: S3Options): FileStorage {

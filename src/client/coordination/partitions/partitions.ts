@@ -172,6 +172,10 @@ export class Partitions {
    * A handler that throws is started again after a backoff, and one that returns keeps its partition.
    *
    * Resolves when the signal aborts or the client closes, once the partitions have been released.
+   *
+   * A partition is failing once its handler has thrown 3 times in a row, over at least 3 s. It has recovered when the
+   * handler returns, or runs for 30 s, or twice as long as a slow failure took, up to 5 minutes.
+   *
    * @throws QuorateError `MISMATCH`, or a lasting error of the store, such as `PERMISSION_DENIED`
    */
   async own(handler: PartitionHandler, options?: OwnOptions): Promise<void> {

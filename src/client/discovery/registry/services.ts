@@ -131,6 +131,9 @@ export class Services implements ServiceDiscovery {
    * Marks an instance as draining until `resume`, or until its registration ends. It survives the loss of the
    * instance's session. The instance may belong to any process. Does nothing if
    * `Services.maintenance` already applies to it.
+   *
+   * If a drain is over a week old and its instance is absent, a later `drain()` of that service deletes it.
+   *
    * @throws QuorateError `NO_INSTANCE` if no instance has this ID
    */
   async drain(service: string, id: string, reason = "", options?: CallOptions): Promise<void> {

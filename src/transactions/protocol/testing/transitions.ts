@@ -1,7 +1,4 @@
-/**
- * The transition table for every timeout and crash in two-phase commit. Tests compare it with the exhaustive check and
- * the documentation.
- */
+/** The transition table for every timeout and crash in two-phase commit. The exhaustive check verifies it. */
 
 export interface Transition {
   readonly role: "coordinator" | "participant";
@@ -14,13 +11,6 @@ export interface Transition {
   readonly to: string;
   /** The action that the process takes, and why it is correct. */
   readonly why: string;
-}
-
-/** Formats the transitions as a Markdown table. */
-export function transitionTable(rows: readonly Transition[]): string {
-  const head = ["Role", "State", "Event", "Log", "Next state", "Action"];
-  const cells = rows.map(({ role, phase, on, log, to, why }) => [role, phase, on, log, to, why]);
-  return [head, head.map(() => "---"), ...cells].map((line) => `| ${line.join(" | ")} |`).join("\n");
 }
 
 const coordinator = "coordinator";
