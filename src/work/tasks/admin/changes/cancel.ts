@@ -41,14 +41,22 @@ import { finishUnclaimed } from "./finish-unclaimed.ts";
 const FIRST_CHECK_MS = 2_000;
 const LAST_CHECK_MS = 600_000;
 
+/** Returns the task with further conditions for its write, or null to leave it. */
+export type Confirm = (task: StoredTask) => Promise<StoredTask | null>;
+
 /**
  * Returns false if the task has already finished.
  * @throws QuorateError `TASK_UNKNOWN`
  */
-export async function cancelTask(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<boolean> {
+export async function cancelTask(
+  typeContext: TaskTypeContext,
+  id: string,
+  ctx: OperationContext,
+  confirm?: Confirm,
+): Promise<boolean> {
   let isClaimed = false;
   const isSelected = ({ position }: StoredTask): boolean => ((isClaimed = position === "claimed"), true);
-  const { changed, missing } = await cancelTasks(typeContext, [id], isSelected, ctx);
+  const { changed, missing } = await cancelTasks(typeContext, [id], isSelected, ctx, confirm);
   if (missing > 0) throw taskUnknown(id);
   if (isClaimed && changed > 0) {
     completeWhenReleased(typeContext, id).catch((error: unknown) =>
@@ -78,16 +86,13 @@ async function completeWhenReleased(typeContext: TaskTypeContext, id: string): P
   }
 }
 
-/**
- * Cancels those of the unfinished tasks that `isSelected` accepts.
- * @param confirm returns the task with further conditions for its write, or null to leave it
- */
+/** Cancels those of the unfinished tasks that `isSelected` accepts. */
 export async function cancelTasks(
   typeContext: TaskTypeContext,
   ids: readonly string[],
   isSelected: (task: StoredTask) => boolean,
   ctx: OperationContext,
-  confirm?: (task: StoredTask) => Promise<StoredTask | null>,
+  confirm?: Confirm,
 ): ReturnType<typeof changeTasks> {
   const withSteps = new Set<string>();
   // Each task's message is read for its history. In the background, these reads share requests.

@@ -22,7 +22,7 @@ import { stopGroup } from "../../store/steps/groups.ts";
 import { readArchive, readerFor, readSteps } from "../../store/steps/read-steps.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { cancelTasks } from "../changes/cancel.ts";
+import { type Confirm, cancelTasks } from "../changes/cancel.ts";
 import { cancelFailed, cancelUnlessDone } from "./cancel-failed.ts";
 import { warnIfRefused } from "./retried-children.ts";
 
@@ -63,13 +63,24 @@ export async function cancelWithDescendants(
   { allDescendants = false, keepSteps }: Pick<TaskCancelOptions, "allDescendants" | "keepSteps">,
 ): Promise<boolean> {
   const { store, type } = typeContext;
+  /** Undefined while the task was only seen unfinished, with no steps and no holder, and so without descendants. */
+  let before: ReadonlySet<string> | undefined;
+  const confirm: Confirm = async (task) => {
+    const { record, position } = task;
+    if (record.state !== "open" || record.hasSteps || position === "claimed")
+      before ??= await readMarkers(typeContext, [id], ctx);
+    return task;
+  };
+  const cancelRest = (): Promise<void> =>
+    cancelDescendants(typeContext, [id], before ?? new Set(), ctx, allDescendants);
   try {
-    const before = await readMarkers(typeContext, [id], ctx);
-    const cancelRest = (): Promise<void> => cancelDescendants(typeContext, [id], before, ctx, allDescendants);
-    const isCancelled = await cancelUnlessDone(typeContext, id, ctx, keepSteps).catch(async (error: unknown) => {
-      if (allDescendants && hasCode(error, "FAILED_PRECONDITION")) await cancelRest();
-      throw error;
-    });
+    const isCancelled = await cancelUnlessDone(typeContext, id, ctx, keepSteps, confirm).catch(
+      async (error: unknown) => {
+        if (allDescendants && hasCode(error, "FAILED_PRECONDITION")) await cancelRest();
+        throw error;
+      },
+    );
+    if (isCancelled && before === undefined) return true;
     if (isCancelled || allDescendants || (await readRecords(store, [{ type, id }], ctx))[0]?.state !== "done")
       await cancelRest();
     return isCancelled;
@@ -84,7 +95,7 @@ export async function cancelAllWithDescendants(
   ids: readonly string[],
   isSelected: (task: StoredTask) => boolean,
   ctx: OperationContext,
-  confirm: (task: StoredTask) => Promise<StoredTask | null>,
+  confirm: Confirm,
 ): ReturnType<typeof cancelTasks> {
   /** The markers of the selected tasks that have steps. A task that changes before its write is confirmed again. */
   const parents = new Map<string, ReadonlySet<string>>();
@@ -113,7 +124,7 @@ export async function cancelAllFailed(
   typeContext: TaskTypeContext,
   ids: readonly string[],
   ctx: OperationContext,
-  confirm: (task: StoredTask) => Promise<StoredTask | null>,
+  confirm: Confirm,
   keepSteps = false,
 ): Promise<number> {
   const selected: StoredTask[] = [];

@@ -12,7 +12,7 @@ import { decodeHistory } from "../../format/task/format.ts";
 import { readArchive } from "../../store/steps/read-steps.ts";
 import { readTasks } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { cancelTask } from "../changes/cancel.ts";
+import { type Confirm, cancelTask } from "../changes/cancel.ts";
 import { reopenCancelled } from "./reopen.ts";
 import { prepareRetry } from "./retry-plan.ts";
 
@@ -25,9 +25,10 @@ export async function cancelUnlessDone(
   id: string,
   ctx: OperationContext,
   keepSteps = false,
+  confirm?: Confirm,
 ): Promise<boolean> {
   for (let triedAt = 0; ;) {
-    if (await cancelTask(typeContext, id, ctx)) return true;
+    if (await cancelTask(typeContext, id, ctx, confirm)) return true;
     const [task] = await readTasks(typeContext, [id], false, ctx);
     // A retry has come first.
     if (task?.record.state === "open") continue;
