@@ -2,13 +2,14 @@
  * Measures an operator's actions through the library, the CLI, the HTTP API and the dashboard's API, on one member.
  * The CPU time is that of the clients and the member. That of the CLI includes its start, which the first row shows.
  *
- *   npm run bench -- operations [--tasks 1000,10000] [--only cancel,retry,remove,erase,followers,group,status,collect]
+ *   npm run bench -- operations [--tasks 1000,10000] [--only cancel,retry,remove,purge,wake,rewind,erase,followers,group,status,collect]
  */
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
 import { serveDashboard } from "../src/dashboard/server/server.ts";
 import { taskApi } from "../src/integrations/http/index.ts";
+import type { BulkOperation } from "../src/work/operations.ts";
 import { quorate } from "../test/cli/command.ts";
 import { caller, NOW } from "../test/integrations/dashboard/fixture.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
@@ -16,7 +17,7 @@ import { cpuMsOfExitedChildren } from "./cpu-time.ts";
 import { describeEnvironment } from "./environment.ts";
 import { connectTo } from "./steps/connect.ts";
 import { startMember } from "./steps/stores.ts";
-import { formatNumber, markdownTable } from "./table.ts";
+import { markdownTable } from "./table.ts";
 
 type Act = (type: string, size: number) => Promise<unknown>;
 
@@ -80,6 +81,22 @@ async function startGroup(type: string, size: number): Promise<void> {
   await untilCount(`${type}-row`, "waiting", size);
 }
 
+/** The worker stops before the action, so that the replays are not measured. */
+async function suspend(type: string, size: number): Promise<void> {
+  await submit(type, size);
+  const tasks = q.tasks.define(type, async (_: unknown, task) => {
+    await task.step("quote", () => 1);
+    await task.sleep("wait", 3_600_000);
+  });
+  await using _worker = tasks.start({ concurrency: 64 });
+  while ((await q.tasks.type(type).count({ stage: "suspended" })) !== size) await sleep(250);
+}
+
+/** For an interface that changes one task in each call. */
+async function inBatches(ids: readonly string[], change: (id: string) => Promise<unknown>): Promise<void> {
+  for (let at = 0; at < ids.length; at += BATCH) await Promise.all(ids.slice(at, at + BATCH).map(change));
+}
+
 const collect: Act = (type) =>
   q.tasks.type(type).submit(["x"], { debounce: { key: "k", windowMs: 3_600_000, collect: { maxItems: 1_000 } } });
 
@@ -95,13 +112,13 @@ async function http(type: string, method: string, paths: readonly string[]): Pro
     const response = await api.fetch(new Request(`http://localhost/tasks/${type}/${path}`, { method, headers }));
     assert.ok(response.ok, await response.text());
   };
-  for (let at = 0; at < paths.length; at += BATCH) await Promise.all(paths.slice(at, at + BATCH).map(send));
+  await inBatches(paths, send);
 }
 
 /** Makes the requests of the action on all tasks that match a filter. */
-async function changeMatches(type: string, operation: "cancel" | "retry" | "remove"): Promise<void> {
+async function changeMatches(type: string, operation: BulkOperation): Promise<void> {
   const found = new Map<string, { id: string; state: never; asOf: number }>();
-  const stage = operation === "cancel" ? "ready" : "failed";
+  const stage = ({ cancel: "ready", wake: "suspended", retry: "failed", remove: "failed" } as const)[operation];
   for (let cursor: string | null | undefined; cursor !== null;) {
     const page = await dashboard("findTasks", { type, ...(cursor !== undefined && { cursor }) });
     for (const { id, state, asOf } of page.tasks) found.set(id, { id, state: state as never, asOf });
@@ -142,6 +159,36 @@ const actions: Readonly<Record<string, Action>> = {
       dashboard: (type) => changeMatches(type, "remove"),
     },
     finish: (type) => untilCount(type, "failed", 0),
+  },
+  purge: {
+    prepare: submit,
+    through: {
+      library: (type) => q.tasks.type(type).purge({ state: "waiting" }),
+      CLI: (type) => cli("purge", type, "--all", "--state", "waiting"),
+    },
+    finish: (type) => untilCount(type, "waiting", 0),
+  },
+  wake: {
+    prepare: suspend,
+    through: {
+      library: (type, size) => inBatches(idsUpTo(size), (id) => q.tasks.type(type).handle(id).wake()),
+      CLI: (type) => cli("wake", type, "--all"),
+      dashboard: (type) => changeMatches(type, "wake"),
+    },
+    finish: async (type) => assert.equal(await q.tasks.type(type).count({ stage: "suspended" }), 0),
+  },
+  rewind: {
+    prepare: suspend,
+    through: {
+      library: (type, size) =>
+        inBatches(idsUpTo(size), (id) =>
+          q.tasks
+            .type(type)
+            .handle(id)
+            .rewind({ from: { name: "quote" }, messages: "keep" }),
+        ),
+      CLI: (type) => cli("rewind", type, "--all", "--from", "quote", "--messages", "keep", "--id", "bench"),
+    },
   },
   erase: {
     prepare: submit,
@@ -199,7 +246,7 @@ async function totals(): Promise<number[]> {
 async function costOf(run: () => Promise<unknown>): Promise<string[]> {
   const before = await totals();
   await run();
-  return (await totals()).map((total, at) => formatNumber(total - (before[at] ?? 0)));
+  return (await totals()).map((total, at) => Math.round(total - (before[at] ?? 0)).toLocaleString("en-US"));
 }
 
 const only = values.only?.split(",") ?? Object.keys(actions);
@@ -209,6 +256,8 @@ let workers = new AsyncDisposableStack();
 console.log(describeEnvironment());
 const rows = [["Action", "Interface", "Tasks", "Client CPU, ms", "Member CPU, ms", "Requests"]];
 try {
+  // The first command fills the compile cache.
+  await cli("count", "none");
   rows.push(["count", "CLI", "0", ...(await costOf(() => cli("count", "none")))]);
   for (const [name, { prepare, through, finish }] of Object.entries(actions).filter(([name]) => only.includes(name))) {
     for (const [way, act] of Object.entries(through)) {
@@ -217,7 +266,7 @@ try {
         await using _workers = (workers = new AsyncDisposableStack());
         await prepare(type, size);
         const cost = await costOf(() => act(type, size).then(() => finish?.(type, size)));
-        rows.push([name, way, formatNumber(size), ...cost]);
+        rows.push([name, way, size.toLocaleString("en-US"), ...cost]);
         console.error(rows.at(-1)?.join("  "));
       }
     }
