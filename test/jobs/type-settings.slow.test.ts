@@ -242,8 +242,8 @@ test("the record adds no request to a submission, a run or a cancellation", asyn
     producer.requests.filter((keys) => !keys.includes("//t/") && /settings|format|worker\//.test(keys)).length,
     1,
   );
-  // Its registration, and its check of the other workers.
-  assert.equal(worker.requests.filter((keys) => keys.includes(RECORD)).length, 2);
+  // Its registration.
+  assert.equal(worker.requests.filter((keys) => keys.includes(RECORD)).length, 1);
   const task = await run(producer.q.tasks.type("job").submit(null, LATER));
   producer.requests.length = 0;
   await run(task.cancel());

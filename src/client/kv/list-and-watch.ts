@@ -24,6 +24,12 @@ export interface KeyRange {
   readonly rangeEnd: ByteString;
 }
 
+/** Keys that the caller has just read. They have all changes up to `revision`. */
+export interface Listing {
+  readonly kvs: readonly KeyValue[];
+  readonly revision: number;
+}
+
 /** The content of a key range at one revision. */
 export interface RangeState {
   readonly revision: number;
@@ -42,14 +48,14 @@ export interface RangeState {
  * Yields the states of a range until `signal` is aborted, which ends the iteration without an error. `background` is
  * passed to the underlying watch. With `acceptsEarly`, the guarantees above do not cover the keys that it selects.
  * @param without the kinds of event that the watch leaves out; `kvs` then misses them too
- * @param firstKey where the first listing begins; `kvs` lacks the keys before it until they change
+ * @param first the key where the first listing begins, or that listing itself; `kvs` lacks other keys until they change
  */
 export async function* listAndWatch(
   store: Store,
   range: KeyRange & { readonly acceptsEarly?: (event: WatchEvent) => boolean },
   { signal, background = false, [BACKGROUND]: yields = false }: WatchCall & BackgroundOption = {},
   without: readonly WatchEvent["type"][] = [],
-  firstKey: ByteString = range.key,
+  first: ByteString | Listing = range.key,
 ): AsyncGenerator<RangeState, void, undefined> {
   const kvs = new Map<ByteString, KeyValue>();
   const watching = new AbortController();
@@ -62,12 +68,14 @@ export async function* listAndWatch(
     while (!ctx.isDone) {
       try {
         const generation = clusterGeneration(store);
-        const { kvs: found, header } = await ctx.race(
-          store.range(rangeRequest(firstKey, { rangeEnd: range.rangeEnd }), ctx.callOptions()),
-        );
-        if (generation !== clusterGeneration(store)) continue;
-        firstKey = range.key;
-        const { revision } = header;
+        if (typeof first === "string") {
+          const request = rangeRequest(first, { rangeEnd: range.rangeEnd });
+          const reply = await ctx.race(store.range(request, ctx.callOptions()));
+          if (generation !== clusterGeneration(store)) continue;
+          first = { kvs: reply.kvs, revision: reply.header.revision };
+        }
+        const { kvs: found, revision } = first;
+        first = range.key;
         const events = reconcile(kvs, found, revision);
         yield { revision, generation, kvs, events };
         // The cluster may have been replaced during the `yield`, when no watch was open to report that. If so, list the

@@ -68,9 +68,10 @@ export class Registration {
 
   async open(concurrency: number, weight: number): Promise<void> {
     const { layout, settings } = this.#options.queue;
-    if (this.limited === undefined) this.help.onRegistering();
     const names = { batcher: this.batcher, layout, consumerId: this.#consumerId };
-    this.#entry = await RegistryEntry.create(names, this.#options.partitions.fleet, { concurrency, weight }, settings);
+    const creating = RegistryEntry.create(names, this.#options.partitions.fleet, { concurrency, weight }, settings);
+    if (this.limited === undefined) this.help.onRegistering();
+    this.#entry = await creating;
     this.#onRegistered();
   }
 

@@ -11,8 +11,8 @@ const PROCESSES = 4;
  * idle second are for one process. A task and the replacement of one process are for all of them.
  */
 const BUDGETS = {
-  1: { start: [13, 140, 8], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [32, 130, 16] },
-  100: { start: [440, 1_400, 300], "idle second": [1.2, 5, 0], task: [7, 125, 0], deploy: [500, 2_600, 300] },
+  1: { start: [9.5, 140, 7], "idle second": [1.2, 5, 0], task: [6, 28, 0], deploy: [29, 130, 16] },
+  100: { start: [210, 1_250, 300], "idle second": [1.2, 5, 0], task: [7, 125, 0], deploy: [270, 2_550, 300] },
 };
 
 const rangesOf = ({ compare, success }) =>

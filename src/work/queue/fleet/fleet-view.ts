@@ -25,6 +25,28 @@ export const ADMITTERS = 4;
 /** The polls of the reserve detect that all admitters have failed, so a smaller one would take too long. */
 const MIN_RESERVE = 4;
 
+/** A task type's record, and the keys of the registrations that came before a worker's own. */
+export interface Registry {
+  readonly record: KeyValue | undefined;
+  readonly keys: readonly ByteString[];
+  readonly revision: number;
+}
+
+/** What a consumer's registration has read, which saves it a request for each part. */
+export interface SeenAtRegistration {
+  /** The keys under `u/`. */
+  readonly consumers: readonly KeyValue[];
+  /** The pause key, and those of `roster.ts`. */
+  readonly controlKeys: readonly KeyValue[];
+  /** Both lists have all changes up to this revision. */
+  readonly revision: number;
+  /** Only a client's first worker of a task type reads it. */
+  readonly registry: Registry | undefined;
+}
+
+/** @param seen given only after a registration whose response has arrived */
+type Listener = (now: number, seen?: SeenAtRegistration) => void;
+
 export class FleetView {
   readonly roster: Roster = new Roster();
   /** The ID of the latest registration, which changes with the session. Empty before the first. */
@@ -37,7 +59,7 @@ export class FleetView {
   departures = 0;
   readonly #store: Store;
   readonly #layout: Layout;
-  readonly #listeners: ((now: number) => void)[] = [];
+  readonly #listeners: Listener[] = [];
   /** Restarts the watch from a listing. Undefined unless `watch` is in progress. */
   #watchFrom: ((consumers: readonly KeyValue[], revision: number) => void) | undefined;
   #placement: Placement | undefined;
@@ -49,7 +71,7 @@ export class FleetView {
   }
 
   /** Calls `listener` after each registration of this consumer, and after each later change of the members. */
-  onChange(listener: (now: number) => void): void {
+  onChange(listener: Listener): void {
     this.#listeners.push(listener);
   }
 
@@ -74,13 +96,12 @@ export class FleetView {
     }
   }
 
-  /** @param consumers the keys under `u/` that the registration has read, unless its response was lost */
-  onRegistered(consumerId: ByteString, consumers: readonly KeyValue[] | undefined, revision: number): void {
+  /** @param seen undefined if the response was lost */
+  onRegistered(consumerId: ByteString, seen: SeenAtRegistration | undefined): void {
     this.consumerId = consumerId;
-    if (consumers !== undefined) this.members = this.#parse(consumers);
-    // The same transaction may have registered another consumer after that read.
-    this.#watchFrom?.(consumers ?? [], consumers === undefined ? 0 : revision - 1);
-    this.#notify();
+    if (seen !== undefined) this.members = this.#parse(seen.consumers);
+    this.#watchFrom?.(seen?.consumers ?? [], seen?.revision ?? 0);
+    this.#notify(seen);
   }
 
   /** Takes the keys under `u/` that a scan has read. */
@@ -194,8 +215,8 @@ export class FleetView {
     this.#notify();
   }
 
-  #notify(): void {
+  #notify(seen?: SeenAtRegistration): void {
     this.#placement = this.#admitterIndex = undefined;
-    if (this.consumerId !== "") for (const listener of this.#listeners) listener(this.#store.clock.now());
+    if (this.consumerId !== "") for (const listener of this.#listeners) listener(this.#store.clock.now(), seen);
   }
 }

@@ -8,11 +8,11 @@
  * Narrowing takes a read and a watch for each partition. A consumer in a small fleet, or in a client with many
  * consumers, therefore keeps the single watch of a quiet queue, and ignores the wake-ups that it would not have received.
  *
- * The watches follow the cluster's leader, which sees commits before the other members.
+ * The first watch starts from what the registration has read. The watches follow the cluster's leader, which sees commits before the other members.
  */
 
 import type { Store } from "../../../client/connection/store.ts";
-import { type KeyRange, listAndWatch, type RangeState } from "../../../client/kv/list-and-watch.ts";
+import { type KeyRange, type Listing, listAndWatch, type RangeState } from "../../../client/kv/list-and-watch.ts";
 import { prefixEnd, prefixRange } from "../../../client/kv/requests.ts";
 import { inBackground } from "../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
@@ -50,7 +50,8 @@ export class Notifications {
   constructor(watched: Watched) {
     this.#watched = watched;
     const { fleet } = watched.partitions;
-    fleet.onChange(() => {
+    fleet.onChange((_, seen) => {
+      if (!this.#hasWatched) this.#openWatches(seen && { kvs: seen.controlKeys, revision: seen.revision });
       if (!fleet.isWatched) return;
       this.#onRosterChange();
       watched.onChange();
@@ -67,7 +68,6 @@ export class Notifications {
     countConsumer(store, 1);
     try {
       this.#route = store.preferLeader?.();
-      this.#openWatches();
       await this.#running.promise;
     } finally {
       countConsumer(store, -1);
@@ -113,7 +113,7 @@ export class Notifications {
     return [...ranges, { key: layout.roster, rangeEnd: prefixEnd(layout.wakes) }];
   }
 
-  #openWatches(): void {
+  #openWatches(listing?: Listing): void {
     if (this.#running === null) return;
     const wanted = new Map(this.#ranges().map((range) => [range.key, range]));
     this.#closeWatches(wanted);
@@ -121,7 +121,7 @@ export class Notifications {
       if (this.#watches.has(key)) continue;
       const controller = new AbortController();
       this.#watches.set(key, controller);
-      outsideTrace(() => this.#watch(range, controller.signal)).catch(this.#running.reject);
+      outsideTrace(() => this.#watch(range, controller.signal, listing)).catch(this.#running.reject);
     }
   }
 
@@ -133,7 +133,7 @@ export class Notifications {
     }
   }
 
-  async #watch(range: KeyRange, signal: AbortSignal): Promise<void> {
+  async #watch(range: KeyRange, signal: AbortSignal, listing?: Listing): Promise<void> {
     const { store, layout, partitions, pause, onChange } = this.#watched;
     // A new consumer scans every partition, so it needs no earlier wake-ups.
     const isFirst = !this.#hasWatched;
@@ -147,7 +147,7 @@ export class Notifications {
       isUnordered ? { ...range, acceptsEarly } : range,
       inBackground({ signal }),
       [],
-      isFirst ? layout.roster : range.key,
+      isFirst ? (listing ?? layout.roster) : range.key,
     )) {
       if (signal.aborted) return;
       if (isFirst && isListing) partitions.watchFrom(state.revision, store.clock.now());

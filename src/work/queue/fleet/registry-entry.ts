@@ -4,8 +4,8 @@
  */
 
 import { BACKGROUND_CALLER } from "../../../client/context/caller.ts";
-import { getPrefixOp, resultsOf } from "../../../client/kv/multi-read.ts";
-import { comparison, deleteOp, prefixEnd, putOp } from "../../../client/kv/requests.ts";
+import { getPrefixOp, opsOf, resultsOf } from "../../../client/kv/multi-read.ts";
+import { comparison, deleteOp, getOp, prefixEnd, putOp } from "../../../client/kv/requests.ts";
 import { murmur3 } from "../../../client/placement/murmur3.ts";
 import { MAX_WEIGHT } from "../../../client/placement/placement.ts";
 import type { TxnBatcher } from "../../../client/session/txn-batcher.ts";
@@ -14,7 +14,7 @@ import type { Throttle } from "../../handlers/outages/throttle.ts";
 import { encodeRegistration } from "../../handlers/worker-registry.ts";
 import { formatGuard } from "../store/format-version.ts";
 import type { Layout } from "../store/layout.ts";
-import type { FleetView } from "./fleet-view.ts";
+import type { FleetView, Registry } from "./fleet-view.ts";
 
 export interface RegistryEntryOptions {
   readonly batcher: TxnBatcher;
@@ -44,7 +44,7 @@ export class RegistryEntry {
   /** The create and modification revisions of the `u/` key, or null while it is absent. */
   revisions: { readonly registeredAt: number; readonly modifiedAt: number } | null;
 
-  /** Creates the keys, and tells `fleet` of the other consumers. */
+  /** Creates the keys, and tells `fleet` what the same transaction has read. */
   static async create(
     { batcher, layout, consumerId }: Pick<RegistryEntryOptions, "batcher" | "layout" | "consumerId">,
     fleet: FleetView,
@@ -54,24 +54,43 @@ export class RegistryEntry {
     const { store, id } = batcher.session;
     const [startedAt, settings] = [Math.floor(store.clock.wallClock()), announced?.encoded];
     const write = { guard: formatGuard(layout), caller: BACKGROUND_CALLER };
+    let registry: Registry | undefined;
     if (announced?.offersRecord) {
+      const reads = { record: getOp(layout.settings), workers: getPrefixOp(layout.registrations, { keysOnly: true }) };
       const compare = [comparison(layout.registrations, { createRevision: 0 }, "=", prefixEnd(layout.registrations))];
-      const request = { compare, success: [putOp(layout.settings, announced.encoded)], failure: [] };
+      const request = {
+        compare,
+        success: [putOp(layout.settings, announced.encoded), ...opsOf(reads)],
+        failure: opsOf(reads),
+      };
       // This shares the registration's transaction. If it fails, `../../tasks/worker/services/settings-keeper.ts` writes the record.
-      batcher.add({ ...write, request }).catch(() => undefined);
+      batcher.add({ ...write, request }).then(
+        ({ responses, revision }) => {
+          if (responses === null) return;
+          const { record, workers } = resultsOf(reads, responses.slice(-2));
+          registry = { record: record.kvs[0], keys: workers.kvs.map(({ key }) => key), revision };
+        },
+        () => undefined,
+      );
     }
-    const consumers = getPrefixOp(layout.consumers);
+    const reads = {
+      consumers: getPrefixOp(layout.consumers),
+      controlKeys: getOp(layout.roster, { rangeEnd: prefixEnd(layout.wakes) }),
+    };
     const success = [
       putOp(layout.consumer(consumerId), `${weight}`, id),
       putOp(layout.registration(consumerId), encodeRegistration(store, concurrency, { settings }), id),
-      consumers,
+      ...opsOf(reads),
     ];
     const { responses, revision } = await batcher.add({ ...write, request: { compare: [], success, failure: [] } });
-    fleet.onRegistered(
-      consumerId,
-      responses === null ? undefined : resultsOf(consumers, responses.slice(-1)).kvs,
-      revision,
-    );
+    const found = responses && resultsOf(reads, responses.slice(-2));
+    // The same transaction may have registered another consumer after these reads, so watches must report it too.
+    const seen = found && {
+      consumers: found.consumers.kvs,
+      controlKeys: found.controlKeys.kvs,
+      revision: revision - 1,
+    };
+    fleet.onRegistered(consumerId, seen === null ? undefined : { ...seen, registry });
     return new RegistryEntry({ batcher, layout, consumerId, registeredAt: revision, startedAt, settings });
   }
 

@@ -86,6 +86,12 @@ export class StoredSettings {
     return this.#record !== undefined;
   }
 
+  /** Takes the record as it was read at `revision`. */
+  observeRecord(kv: KeyValue | undefined, revision: number): void {
+    this.#checkGeneration();
+    if (revision >= (this.#record?.revision ?? 0)) this.#record = { kv, revision };
+  }
+
   /** Executes `reads`, and brings `record` up to date in the same request. */
   async readWithRecord<const Shape extends Reads>(
     reads: Shape,
@@ -105,9 +111,7 @@ export class StoredSettings {
       return await readNamed(store, { results }, call);
     try {
       const found = await readNamed(store, { results, record: getOp(key) }, call);
-      const { record, revision } = found;
-      this.#checkGeneration();
-      if (revision >= (this.#record?.revision ?? 0)) this.#record = { kv: record.kvs[0], revision };
+      this.observeRecord(found.record.kvs[0], found.revision);
       return found;
     } catch (error) {
       if (!hasCode(error, "PERMISSION_DENIED")) throw error;

@@ -1,5 +1,6 @@
 /** The interface of a worker's background services, which `../worker/services.ts` lists. */
 import type { KeyValue } from "../../../shared/wire/kv.ts";
+import type { SeenAtRegistration } from "../../queue/fleet/fleet-view.ts";
 import type { Signal } from "../format/task/keys.ts";
 
 /** The parts of a type's control keys that can be read separately; see `../worker/services/control-watch.ts`. */
@@ -17,7 +18,7 @@ export interface Service {
   /** Called when the worker stops watching them. */
   suspend?(): void;
   /** Called when this worker has registered, or another has joined or left. */
-  onFleetChange?(): void;
+  onFleetChange?(seen?: SeenAtRegistration): void;
   close?(): Promise<void> | void;
 }
 

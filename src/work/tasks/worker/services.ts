@@ -44,8 +44,8 @@ export async function runServices(parts: TaskWorkerParts, host: ServiceHost, sig
   const fleet = parts.consumer.fleetView();
   const watch = new ControlWatch(parts.typeContext);
   const services = servicesOf(parts, host, watch);
-  fleet.onChange(() => {
-    for (const service of services) service.onFleetChange?.();
+  fleet.onChange((_, seen) => {
+    for (const service of services) service.onFleetChange?.(seen);
   });
   try {
     await Promise.all([watch.run(services, signal), fleet.watch(signal)]);

@@ -41,6 +41,7 @@ export function startWorker<Out>(
     { ...typeOptions, ...(onShutdown && { onShutdown }) },
     typeContext.codec.cipher.encryption,
   );
+  const encodedSettings = encodeSettings(own);
   const tickets = perKey.fair === true ? new Tickets(typeContext.layout) : undefined;
   const sharedSlots = options.sharedLimit?.slotsFor(typeContext.type, concurrency, batch?.size);
   const eagerStarts: ClaimOptions["eagerStarts"] = options.eagerStart === true ? "all" : "awaited";
@@ -50,7 +51,7 @@ export function startWorker<Out>(
     eagerStarts: batch === null ? eagerStarts : undefined,
     claimsInBulk: (sharedStarts || attempts === 1) && batch === null,
     // A transaction cannot write a key twice, so further offers would delay the registrations of a client's other workers.
-    settings: { encoded: encodeSettings(own), offersRecord: typeContext.settings.role !== "worker" },
+    settings: { encoded: encodedSettings, offersRecord: typeContext.settings.role !== "worker" },
     tickets,
     sharedSlots,
     limit: typeLimitOf(typeContext, typeOptions.perType),
@@ -63,6 +64,7 @@ export function startWorker<Out>(
       typeOptions,
       consumer,
       settings: own,
+      encodedSettings,
       tickets,
       sharedSlots,
       metrics: taskMetrics(typeContext.type),

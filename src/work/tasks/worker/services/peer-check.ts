@@ -1,18 +1,17 @@
 /**
  * Compares a worker's settings with those of the other workers of its type (`settings-keeper.ts`).
  *
- * It reads the whole registry when this worker registers. While all workers have the same settings, it then reads only
- * the registration of a worker that joins, and only if that worker's ID does not end with the hash of these settings.
+ * A worker's ID ends with the hash of its settings. The whole registry is read when this worker registers, unless the
+ * record and all IDs show its own settings. While they do, only the registration of a worker that joins with another ID is read.
  */
 
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
 import { getPrefixOp, readKeys } from "../../../../client/kv/multi-read.ts";
 import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import type { FleetView } from "../../../queue/fleet/fleet-view.ts";
+import type { FleetView, Registry, SeenAtRegistration } from "../../../queue/fleet/fleet-view.ts";
 import { settingsSuffix } from "../../../queue/fleet/registry-entry.ts";
 import { CheckLoop } from "../../store/check-loop.ts";
-import { encodeSettings } from "../../store/options/type-settings.ts";
 import type { Service } from "../../store/service.ts";
 import type { TaskWorkerParts } from "../shared/worker-parts.ts";
 import { SETTLED_MS, SettingsKeeper } from "./settings-keeper.ts";
@@ -30,24 +29,35 @@ export class PeerCheck implements Service {
   #checkedAs: ByteString | undefined;
   /** The IDs of the workers that have been compared. */
   #checked = new Set<ByteString>();
+  #hasRegistered = false;
   #timer: Scheduled | undefined;
 
   constructor(parts: TaskWorkerParts, fleet: FleetView) {
     this.#parts = parts;
     this.#fleet = fleet;
-    this.#keeper = new SettingsKeeper(parts.typeContext, parts.settings);
-    this.#suffix = settingsSuffix(encodeSettings(parts.settings));
+    this.#keeper = new SettingsKeeper(parts.typeContext, parts.settings, parts.encodedSettings);
+    this.#suffix = settingsSuffix(parts.encodedSettings);
     const action = "check the settings of the other workers";
     this.#loop = new CheckLoop(parts.typeContext, action, (_, ctx) => this.#check(ctx), { isBackground: true });
   }
 
-  onFleetChange(): void {
+  onFleetChange(seen?: SeenAtRegistration): void {
+    if (seen?.registry !== undefined && !this.#hasRegistered) this.#skipIfUniform(seen.registry);
+    this.#hasRegistered = true;
     if (this.#needsRegistry || this.#joined().length > 0) this.#loop.notify("");
   }
 
   close(): void {
     this.#loop.close();
     this.#timer?.cancel();
+  }
+
+  #skipIfUniform({ record, keys, revision }: Registry): void {
+    const { typeContext, settings, encodedSettings } = this.#parts;
+    if (record?.value !== encodedSettings || !keys.every((key) => key.endsWith(this.#suffix))) return;
+    typeContext.settings.observeRecord(record, revision);
+    typeContext.resultLeases.followWorkers([settings]);
+    this.#checkedAs = this.#fleet.consumerId;
   }
 
   get #needsRegistry(): boolean {

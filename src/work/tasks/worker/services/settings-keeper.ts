@@ -14,7 +14,6 @@ import { replaceSettings } from "../../format/task/replacements.ts";
 import {
   decodeSettings,
   differingOptions,
-  encodeSettings,
   keepsLonger,
   type Settings,
   settingText,
@@ -38,10 +37,10 @@ export class SettingsKeeper {
   /** When each of the other settings in use was first seen. */
   #seenAt = new Map<string | undefined, number>();
 
-  constructor(typeContext: TaskTypeContext, own: Settings) {
+  constructor(typeContext: TaskTypeContext, own: Settings, encoded: string) {
     this.#typeContext = typeContext;
     this.#own = own;
-    this.#encoded = encodeSettings(own);
+    this.#encoded = encoded;
   }
 
   /** Whether the workers were the same for so long that any difference has been reported. */

@@ -30,6 +30,7 @@ export interface TaskWorkerParts {
   readonly typeOptions: AnyTaskOptions;
   readonly consumer: Consumer<Job>;
   readonly settings: Settings;
+  readonly encodedSettings: string;
   /** In Unix milliseconds. */
   readonly startedAt: number;
   /** Set with `perKey.fair`. */
