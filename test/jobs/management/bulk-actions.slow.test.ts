@@ -79,6 +79,50 @@ scenario("cancelAll() leaves a working parent whose spawned child it cancels", a
   await handle.result();
 });
 
+for (const [raceName, race] of Object.entries({
+  "task.race": (task, members) => task.race(members),
+  "Promise.race": (_, members) => Promise.race(members),
+})) {
+  for (const [where, work] of Object.entries({
+    "in a step": (task, sleep) => task.step("pack", () => sleep(5_000)),
+    "outside steps": (_, sleep) => sleep(5_000),
+  })) {
+    // The longer sleep suspends the task.
+    for (const ms of [10, 1_000]) {
+      scenario(
+        `cancelAll() leaves a parent that works ${where} after a sleep of ${ms} ms won ${raceName}`,
+        async (client) => {
+          const { handle } = await startOrder(client, async (task, shipment) => {
+            await task.spawn("remind", shipment, 0);
+            const calls = Array.from({ length: 40 }, (_, input) => task.call("ship", shipment, input));
+            await race(task, [...calls, task.sleep("limit", ms)]);
+            await work(task, client.sleep);
+          });
+          await client.sleep(2_000);
+          assert.equal(await client.q.tasks.cancelAll({ labels }), 41);
+          await handle.result();
+        },
+      );
+    }
+  }
+}
+
+for (const [name, wait] of Object.entries({
+  "a later call": (task, shipment) => task.call("wrap", shipment, 2),
+  "the loser, in another race": (task, _, loser) => task.race([loser, task.sleep("second limit", HOUR)]),
+})) {
+  scenario(`cancelAll() takes a parent whose call has lost a race, if it waits for ${name}`, async (client) => {
+    const { handle, refunds } = await startOrder(client, async (task, shipment) => {
+      const loser = task.call("ship", shipment, 1);
+      await task.race([loser, task.sleep("limit", 10)]);
+      await wait(task, shipment, loser);
+    });
+    assert.equal(await client.q.tasks.cancelAll({ labels }), 1);
+    await assert.rejects(handle.result(), { code: "TASK_CANCELLED" });
+    assert.equal(refunds.length, 1);
+  });
+}
+
 scenario("cancelAll() leaves a workflow that works outside steps after its child has ended", async (client) => {
   const { order, handle } = await startOrder(client, async (task, shipment) => {
     await task.call("ship", shipment, 1);

@@ -124,6 +124,8 @@ export const PATHS = {
   refusedCall: "w/refused-call",
   /** See `idle-runs.ts`. */
   idleUntil: "w/idle-until",
+  /** See `lost-calls.ts`. */
+  lostCalls: "w/lost-calls",
   /** How long a timer has waited for a message of `tx.send`; see `delivery-waits.ts`. */
   deliveryWait: "w/delivery-wait",
   /** When the task's `deadlineMs` began. Unlike the markers, it outlasts a continuation. */

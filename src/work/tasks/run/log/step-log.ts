@@ -63,6 +63,8 @@ export class StepLog {
   readonly run: string;
   /** Everything that reached the mailbox up to this revision is in `data`. Null until the mailbox has been read. */
   seenRevision: number | null = null;
+  /** Returns a change that is worth no request of its own. It is called just before each write. */
+  addedToWrite: (() => StepWrites | null) | null = null;
   /** The latest attempt in which this run of the handler has stored a result, or 0. */
   #progressedIn = 0;
   #splitResults = 0;
@@ -339,6 +341,7 @@ export class StepLog {
       const batch = this.#pending.splice(0, this.#mergeInto(values));
       try {
         if (this.#failure !== null) throw this.#failure.error;
+        if (values.size > 0) for (const [path, value] of this.addedToWrite?.() ?? []) values.set(path, value);
         await this.#write(this.operationsOf(values));
         this.onWritten(values);
         for (const { resolve } of batch) resolve();

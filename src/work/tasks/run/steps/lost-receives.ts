@@ -44,7 +44,7 @@ export class LostReceives {
   store(): Promise<unknown> | null {
     const writes: Promise<void>[] = [];
     for (const promise of this.#watched) {
-      const [stored, hasLost] = [this.#open.get(promise), this.#hasLost(promise)];
+      const [stored, hasLost] = [this.#open.get(promise), this.hasLost(promise)];
       if (stored === undefined || hasLost) this.#watched.delete(promise);
       if (stored === undefined || stored.hasLost === hasLost) continue;
       const step = { ...stored, hasLost };
@@ -54,7 +54,8 @@ export class LostReceives {
     return writes.length === 0 ? null : Promise.all(writes);
   }
 
-  #hasLost(promise: StepPromise<unknown>): boolean | undefined {
+  /** Takes any call. Returns undefined if another member of its `Promise.race` or `Promise.any` has an outcome. */
+  hasLost(promise: StepPromise<unknown>): boolean | undefined {
     if (promise.losesAfter(this.#ended)) return true;
     return promise.groups.some((group) => this.#endedGroups.has(group)) ? undefined : false;
   }

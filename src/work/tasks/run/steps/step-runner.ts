@@ -30,6 +30,7 @@ import { warnInterruptedHold, warnNestedCall, warnWithheldMessage } from "../ste
 import { LastReceives, newCall } from "./calls.ts";
 import { decide } from "./decision.ts";
 import { LateWork } from "./late-work.ts";
+import { LostCalls } from "./lost-calls.ts";
 import { LostReceives } from "./lost-receives.ts";
 import { OutputCalls } from "./output-calls.ts";
 import { PendingCalls } from "./pending-calls.ts";
@@ -54,6 +55,7 @@ export class StepRunner implements StepCalls {
   readonly lateWork: LateWork;
   readonly refusals: Refusals;
   readonly #lostReceives: LostReceives | null;
+  readonly #lostCalls: LostCalls | null;
   readonly #retried: RetriedOrder | null;
   readonly pending: PendingCalls;
   readonly tracer: StepTracer | null = StepTracer.forActiveHandler();
@@ -126,6 +128,9 @@ export class StepRunner implements StepCalls {
     const { scheduler } = this;
     this.lateWork = new LateWork(parts, scheduler, isClosed);
     this.#lostReceives = parts.dryRun ? null : new LostReceives(log);
+    this.#lostCalls = this.#lostReceives && new LostCalls(this.#lostReceives);
+    log.addedToWrite = () =>
+      this.#stage === "running" && !replay.isActive ? (this.#lostCalls?.changeOf(log.data) ?? null) : null;
     this.#retried = RetriedOrder.of({ log, host, scheduler });
     const results = new StepResults({
       parts,
@@ -134,6 +139,7 @@ export class StepRunner implements StepCalls {
       lostReads,
       onOutcome: ({ promise }) => {
         this.#lostReceives?.onOutcome(promise);
+        this.#lostCalls?.onOutcome(promise);
         this.#storeLosses();
       },
       onResult: (step, { promise }) => {
@@ -376,6 +382,7 @@ export class StepRunner implements StepCalls {
     const promise: StepPromise<unknown> = new StepPromise(() => {
       this.pending.onInterest(promise);
       this.#lostReceives?.onInterest(promise);
+      this.#lostCalls?.onInterest(promise);
       this.scheduler.onInterest(promise);
     });
     return promise;
@@ -425,6 +432,7 @@ export class StepRunner implements StepCalls {
         return this.#start(decision.step, call, actions);
       case "wait":
         actions.onStored?.(decision.step);
+        this.#onOpen(decision.step, call, actions);
         return this.wait(decision.step, call);
       case "hold":
         if (decision.step !== undefined) actions.onStored?.(decision.step);
@@ -457,6 +465,7 @@ export class StepRunner implements StepCalls {
     if (dryRun !== undefined) return dryRun.onUnfinished(step, actions);
     this.#markInput();
     if (step.kind === "call") this.activity.onChildStarted();
+    this.#onOpen(step, call, actions);
     const startIfHeld = async (): Promise<void> => {
       if (this.mayStart) await actions.start(step, call);
     };
@@ -486,6 +495,10 @@ export class StepRunner implements StepCalls {
     if (step.kind === "receive" || actions.delaysWaits === true) this.scheduler.whileOpening(work);
     this.scheduler.perform(work);
     this.functions.track(step, call.promise, work);
+  }
+
+  #onOpen(step: Step, { promise }: Call, { isSpawn }: Actions): void {
+    if (step.kind === "call" && isSpawn !== true) this.#lostCalls?.add(step, promise);
   }
 
   async #storeFailures(previous: Promise<unknown> | null, next: Step): Promise<void> {

@@ -11,7 +11,7 @@ import { comparison, getOp, prefixEnd, prefixRange } from "../../../../client/kv
 import { scanValues } from "../../../../client/kv/value-scan.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { claimKeyOf, type StoredTask } from "../../format/stage.ts";
-import { PATHS, type Step, stepsIn } from "../../format/steps/step-format.ts";
+import { idempotencyKey, PATHS, type Step, stepsIn } from "../../format/steps/step-format.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 
 /** The write of a call can carry the end of the previous step. */
@@ -27,7 +27,7 @@ export async function ifOnlyWaiting(
   return (await ifOnlyBackingOff(typeContext, task, ctx)) ?? (await ifOnlyCalling(typeContext, task, ctx));
 }
 
-/** Whether a workflow has called a child or a group, and has not stored the outcome. A spawned child does not count. */
+/** Whether a workflow has called a child or a group, and has not stored the outcome. Neither a spawn nor the loser of a race counts. */
 export async function hasOpenCall(
   { store, keys }: TaskTypeContext,
   id: string,
@@ -35,14 +35,21 @@ export async function hasOpenCall(
 ): Promise<boolean> {
   const root = keys.steps(id);
   // A spawn is a call, and a step that is named after it.
-  const [calls, steps] = [new Set<string>(), new Set<string>()];
+  const [calls, steps] = [[] as Pick<Step, "name" | "started">[], new Set<string>()];
+  const positions = new Map<string, number>();
   for await (const { kvs } of scanValues(store, prefixRange(root + PATHS.steps), {}, () => ctx.callOptions())) {
-    for (const { kind, name, state } of stepsOf(root, kvs)) {
-      if (kind === "call" && state === "waiting") calls.add(`spawn: ${name}`);
-      else if (kind === "step") steps.add(name);
+    for (const step of stepsOf(root, kvs)) {
+      const { kind, name, state, started } = step;
+      if (kind === "step") steps.add(name);
+      if (kind === "call") positions.set(idempotencyKey(step), started);
+      if (kind === "call" && state === "waiting") calls.push({ name, started });
     }
   }
-  return [...calls].some((name) => !steps.has(name));
+  const open = calls.filter(({ name }) => !steps.has(`spawn: ${name}`));
+  if (open.length === 0) return false;
+  const [marker] = (await readKeys(store, [root + PATHS.lostCalls], ctx)).values();
+  const lostThrough = positions.get(marker?.value ?? "") ?? 0;
+  return open.some(({ started }) => started > lostThrough);
 }
 
 /** Any other open wait proves nothing, because the handler may work beside it, outside steps or without `recordStart`. */
