@@ -36,12 +36,10 @@ export {
 } from "./operations/revisions.ts";
 export {
   type BulkOperation,
-  batchesFor,
   changeFailed,
   changeShown,
+  readShownLinks,
   readVersion,
-  type ShownStage,
-  type TaskBatch,
 } from "./operations/shown-tasks.ts";
 export {
   type ActivityFilter,

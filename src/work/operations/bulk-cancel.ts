@@ -13,12 +13,19 @@
 import type { CallOptions } from "../../client/connection/store.ts";
 import { OperationContext } from "../../client/context/operation-context.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
+import {
+  dependantsFirst,
+  type OpenLinkKind,
+  parentsFirst,
+  type ReadLinks,
+  type Round,
+} from "../../shared/task-order/rounds.ts";
 import { type BulkOptions } from "../storage/bulk.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
 import { completeRequested } from "../tasks/admin/changes/cancel.ts";
 import { checkFilter, isUnfinished, isUnindexed, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
 import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "../tasks/admin/repair/cancel-descendants.ts";
-import { dependantsFirst, parentsFirst, type Round } from "../tasks/admin/repair/cancel-order.ts";
+import { readLinks } from "../tasks/admin/repair/task-links.ts";
 import type { StoredTask, TaskState } from "../tasks/format/stage.ts";
 import { memberOf } from "../tasks/format/task/group-format.ts";
 import type { TaskReference } from "../tasks/format/task/record.ts";
@@ -198,7 +205,8 @@ class BulkCancellation {
   async #cancelInOrder(tasks: readonly TaskReference[], order: typeof dependantsFirst): Promise<void> {
     const store = this.#types.get(tasks[0]?.type ?? "")?.typeContext.store;
     if (store === undefined || this.#totals.remaining === 0) return;
-    for (const round of await order(store, tasks, this.#ctx)) await this.#cancelRound(round);
+    const read: ReadLinks<OpenLinkKind> = (kind, some) => readLinks(store, kind, some, this.#ctx);
+    for (const round of await order(read, tasks)) await this.#cancelRound(round);
   }
 
   async #cancelRound(round: Round): Promise<void> {

@@ -8,9 +8,9 @@
 import type { CallOptions } from "../../client/connection/store.ts";
 import { OperationContext } from "../../client/context/operation-context.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { nameOf } from "../../shared/task-order/rounds.ts";
 import { checkFilter } from "../tasks/admin/listing/filter.ts";
 import { AbandonedChildren } from "../tasks/admin/repair/abandoned-children.ts";
-import { nameOf } from "../tasks/admin/repair/cancel-order.ts";
 import type { FailedTask } from "../tasks/admin/repair/failed-task.ts";
 import { warnIfRefused } from "../tasks/admin/repair/retried-children.ts";
 import { RETRY, resubmit, type TaskRetryOptions } from "../tasks/admin/repair/retry.ts";

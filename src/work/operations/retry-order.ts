@@ -2,8 +2,9 @@
 import type { OperationContext } from "../../client/context/operation-context.ts";
 import { readKeys } from "../../client/kv/multi-read.ts";
 import { getOp } from "../../client/kv/requests.ts";
+import { bySubmission } from "../../shared/task-order/batches.ts";
+import { nameOf, type TaskLinks } from "../../shared/task-order/rounds.ts";
 import { batchesOf } from "../storage/bulk.ts";
-import { nameOf } from "../tasks/admin/repair/cancel-order.ts";
 import { type FailedTask, readFailedTasks } from "../tasks/admin/repair/failed-task.ts";
 import { TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
 import type { SelectedType } from "./selection.ts";
@@ -63,7 +64,8 @@ export async function* inRetryOrder(
         ),
     );
     const page: TypedTask[] = [];
-    for (const task of (await Promise.all(reads)).flat().sort(bySubmission)) await add(task, page);
+    for (const task of (await Promise.all(reads)).flat().sort((a, b) => bySubmission(linksOf(a), linksOf(b))))
+      await add(task, page);
     yield page;
   }
 }
@@ -90,9 +92,6 @@ async function readCandidates(
   return found;
 }
 
-/** A run is named after the task's first message, and message IDs are in time order. */
-function bySubmission(a: FailedTask, b: FailedTask): number {
-  const [first, second] = [a.history.run ?? "", b.history.run ?? ""];
-  const byRun = Number(first > second) - Number(first < second);
-  return a.stored.recordKv.createRevision - b.stored.recordKv.createRevision || byRun;
+export function linksOf({ stored, history }: FailedTask): TaskLinks {
+  return { createdAt: stored.recordKv.createRevision, run: history.run, links: history.after ?? [] };
 }

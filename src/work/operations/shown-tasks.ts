@@ -1,18 +1,17 @@
 /**
- * The bulk actions on tasks that an operator has seen. A front end asks for the batches of a selection, and then changes
- * one after another, so that it can show progress and stop.
+ * The bulk actions on tasks that an operator has seen. A front end divides a selection with `batchesFor`, and then changes
+ * one batch after another, so that it can show progress and stop.
  */
 
-import type { Store } from "../../client/connection/store.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import { batchesOf } from "../storage/bulk.ts";
+import type { LinkKind, TaskLinks } from "../../shared/task-order/rounds.ts";
 import { checkFilter, FILTER, type TaskFilter } from "../tasks/admin/listing/filter.ts";
-import { dependantsFirst, nameOf, parentsFirst, type Round } from "../tasks/admin/repair/cancel-order.ts";
+import { readFailedTasks } from "../tasks/admin/repair/failed-task.ts";
 import { warnIfRefused } from "../tasks/admin/repair/retried-children.ts";
+import { readLinks } from "../tasks/admin/repair/task-links.ts";
 import type { Wording } from "../tasks/format/advice.ts";
 import { taskUnknown } from "../tasks/format/errors.ts";
-import { STATE_OF, type TaskStage } from "../tasks/format/stage.ts";
 import type { TaskReference } from "../tasks/format/task/record.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
 import { type Shown, type TaskVersion, versionOf } from "./as-shown.ts";
@@ -20,8 +19,8 @@ import { cancelSelected } from "./bulk-cancel.ts";
 import { removeFailed, removeOfType } from "./bulk-remove.ts";
 import { retryFailed, retrySelected } from "./bulk-retry.ts";
 import type { Operator } from "./operator.ts";
-import { inRetryOrder } from "./retry-order.ts";
-import { type SelectedType, type Selection, selectorOf } from "./selection.ts";
+import { linksOf } from "./retry-order.ts";
+import { type Selection, selectorOf } from "./selection.ts";
 
 /** @throws QuorateError `TASK_UNKNOWN` */
 export async function readVersion({ type, id }: TaskReference, { q, call }: Operator): Promise<TaskVersion> {
@@ -105,65 +104,21 @@ export async function changeShown(
   return woken;
 }
 
-const TASKS_PER_BATCH = 50;
-
-export interface TaskBatch {
-  readonly type: string;
-  readonly ids: readonly string[];
-}
-
-/** The tasks of a type that were shown in one stage. */
-export interface ShownStage extends TaskBatch {
-  readonly stage: TaskStage;
-}
-
-/** Returns each task once, in batches whose order is that of `retryFailed` for a retry, and otherwise of `cancelAll`. */
-export async function batchesFor(
-  operation: BulkOperation,
-  stages: readonly ShownStage[],
+/** Reads what `batchesFor` needs to know of some tasks of a type. */
+export async function readShownLinks(
+  { kind, type, ids }: { readonly kind: LinkKind; readonly type: string; readonly ids: readonly string[] },
   { q, call }: Operator,
-): Promise<TaskBatch[]> {
+): Promise<(TaskLinks | null)[]> {
+  if (ids.length > TASKS_PER_CHANGE) throw invalidArgument(`got ${ids.length} tasks; send at most ${TASKS_PER_CHANGE}`);
   using ctx = new OperationContext(q.store.clock, call);
-  const all = stages.flatMap(({ type, stage, ids }) => ids.map((id) => ({ type, id, stage })));
-  const rounds: Round[] =
-    operation === "retry" ? await retryRounds(all, q, ctx) : await cancelRounds(q.store, all, ctx);
-  const pending = new Set(all.map(nameOf));
-  const runs: { readonly type: string; readonly ids: string[] }[] = [];
-  for (const round of rounds.concat([all])) {
-    for (const [type, tasks] of Map.groupBy(round, (task) => task.type)) {
-      for (const task of tasks) {
-        if (!pending.delete(nameOf(task))) continue;
-        if (runs.at(-1)?.type !== type) runs.push({ type, ids: [] });
-        runs.at(-1)?.ids.push(task.id);
-      }
-    }
-  }
-  return runs.flatMap(({ type, ids }) => batchesOf(ids, TASKS_PER_BATCH).map((batch) => ({ type, ids: batch })));
-}
-
-async function retryRounds(tasks: readonly TaskReference[], q: Operator["q"], ctx: OperationContext): Promise<Round[]> {
-  const candidates = new Map<SelectedType, string[]>();
-  for (const [name, ofType] of Map.groupBy(tasks, ({ type }) => type)) {
-    const type: SelectedType = { typeContext: q.tasks.type(name).childType.typeContext, select: async (task) => task };
-    candidates.set(
-      type,
-      ofType.map(({ id }) => id),
+  if (kind !== "failedAfter")
+    return await readLinks(
+      q.store,
+      kind,
+      ids.map((id) => ({ type, id })),
+      ctx,
     );
-  }
-  const rounds: Round[] = [];
-  for await (const page of inRetryOrder(candidates, ctx)) for (const { type, id } of page) rounds.push([{ type, id }]);
-  return rounds;
-}
-
-/** The steps of `bulk-cancel.ts`. They leave out the finished tasks, and can have ancestors that are not selected. */
-async function cancelRounds(
-  store: Store,
-  tasks: readonly (TaskReference & { readonly stage: TaskStage })[],
-  ctx: OperationContext,
-): Promise<Round[]> {
-  const inStep = Map.groupBy(tasks, ({ stage }) => (STATE_OF[stage] === "blocked" ? stage : STATE_OF[stage]));
-  const steps = [await dependantsFirst(store, inStep.get("blockedByDependencies") ?? [], ctx)];
-  for (const step of ["blockedByKey", "waiting", "running"] as const)
-    steps.push(await parentsFirst(store, inStep.get(step) ?? [], ctx, { startsWithRoots: step !== "running" }));
-  return steps.flat();
+  const failed = await readFailedTasks(q.tasks.type(type).childType.typeContext, ids, async () => true, ctx);
+  const links = new Map(failed.map((task) => [task.id, linksOf(task)]));
+  return ids.map((id) => links.get(id) ?? null);
 }

@@ -129,7 +129,7 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("getTaskOutputs", later, /"streams":\[\]/);
     await check("getTaskStream", { ...later, name: "s", through: 1 }, /^\[\]$/);
     await check("findTasks", { type, stage: "ready" }, /"later"/);
-    await check("orderTasks", { operation: "cancel", stages: [{ type, stage: "ready", ids: ["later"] }] }, /"later"/);
+    await check("getTaskLinks", { kind: "parents", type, ids: ["later"] }, /"links":\[\]/);
     await check(
       "changeMatchingTasks",
       { type, stage: "ready", tasks: [{ id: "later", ...WAITING }], operation: "cancel" },

@@ -95,18 +95,29 @@ describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM
     await counted.result();
   });
 
-  it("names the remedy if the counted tasks do not fit in one request", async () => {
+  it("cancels a chain from its end, in requests that do not grow with the selection", async () => {
     const type = d.q.tasks.type("many");
-    await type.submitAll(Array.from({ length: 60 }, (_, input) => ({ input })));
+    const idOf = (at: number) => String(at).padStart(100, "0");
+    await type.submitAll(
+      Array.from({ length: 160 }, (_, at) => ({
+        input: at,
+        id: idOf(at),
+        after: at === 0 || at % 40 !== 0 ? [] : [{ type: "many", id: idOf(at - 40) }],
+      })),
+    );
     await page.goto(`${d.url}#/tasks?type=many`);
     await page.getByRole("button", { name: "Count all matches" }).click();
-    await page.route("**/orderTasks", (route) => route.fulfill({ status: 413, body: "too large" }), { times: 1 });
-    await act("Cancel 60 tasks");
-    await see("Nothing was changed, because one request could not order 60 tasks");
-    await see("use the command quorate task with --all");
-    assert.equal(await type.count({ state: "waiting" }), 60);
-    await page.keyboard.press("Escape");
-    problems.splice(0, problems.length, ...problems.filter((problem) => !problem.includes("413")));
+    let largest = 0;
+    const measure = (request) => {
+      // The confirmation only describes a part of a large selection.
+      if (!request.url().endsWith("getAffectedTasks")) largest = Math.max(largest, request.postData()?.length ?? 0);
+    };
+    page.on("request", measure);
+    await act("Cancel 160 tasks");
+    await see("Cancelled 160 of 160 tasks");
+    page.off("request", measure);
+    assert.equal(await type.count({ state: "cancelled" }), 160);
+    assert.ok(largest < 10_000, `a request had ${largest} bytes`);
   });
 
   it("cancels a selected parent before its child, and reports no failure for that child", async () => {

@@ -1,5 +1,6 @@
 /** Counts and changes tasks through the dashboard's routes, as its page does. */
-import { changeMatchingTasks, findTasks, orderTasks } from "../../../src/dashboard/server/routes/task-matches.ts";
+import { changeMatchingTasks, findTasks, getTaskLinks } from "../../../src/dashboard/server/routes/task-matches.ts";
+import { batchesFor } from "../../../src/shared/task-order/batches.ts";
 
 /** The batches are cut into pieces of two, so that a small selection depends on their order too. */
 export async function fromDashboard(q, types: readonly string[], operation, filter = {}): Promise<number> {
@@ -7,10 +8,9 @@ export async function fromDashboard(q, types: readonly string[], operation, filt
   const found = [];
   for (const type of types)
     for (const task of (await findTasks.run({ ...filter, type }, context)).tasks) found.push({ ...task, type });
-  const stages = found.map(({ type, stage, id }) => ({ type, stage, ids: [id] }));
   let count = 0;
-  for (const { type, ids } of await orderTasks.run({ operation, stages }, context)) {
-    const tasks = ids.map((id) => found.find((task) => task.type === type && task.id === id));
+  for (const tasks of await batchesFor((request) => getTaskLinks.run(request, context), operation, found)) {
+    const [{ type }] = tasks;
     while (tasks.length > 0)
       count += await changeMatchingTasks.run({ ...filter, type, tasks: tasks.splice(0, 2), operation }, context);
   }

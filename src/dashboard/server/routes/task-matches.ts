@@ -1,21 +1,20 @@
 /**
- * Counts and changes the tasks that match a filter. The browser collects their IDs a page at a time, asks for their
- * batches, and sends those back. So it can show progress and stop, and an action reaches only tasks that are as they were counted.
+ * Counts and changes the tasks that match a filter. The browser collects their IDs a page at a time, orders them by their
+ * links, and sends them back in batches. So it can show progress and stop, and an action reaches only tasks that are as they were counted.
  */
 
 import type { TaskStage } from "../../../index.ts";
 import { nested, required, STRICT } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import type { LinkKind, TaskLinks } from "../../../shared/task-order/rounds.ts";
 import {
   type BulkOperation,
-  batchesFor,
   changeShown,
   countFiltered,
   type FilteredCounts,
   pageToCount,
+  readShownLinks,
   revisionOfType,
-  type ShownStage,
-  type TaskBatch,
 } from "../../../work/operations.ts";
 import { AS_BUTTONS } from "../advice.ts";
 import { type Action, action, IN_THE_WRITE, type Query, query } from "../route.ts";
@@ -53,18 +52,15 @@ export const countTasksByStage: Query<FilterFields & { type: string }, FilteredC
   ({ type, state: _state, stage: _stage, ...fields }, context) => countFiltered(type, filterOf(fields), context),
 );
 
-const STAGE = nested<ShownStage>({
-  type: required(is.text),
-  stage: required(is.text),
-  ids: required(is.arrayOf(is.text)),
-  [STRICT]: true,
-});
-
-/** Returns the tasks in the order in which they must be changed. */
-export const orderTasks: Query<{ operation: BulkOperation; stages: readonly ShownStage[] }, TaskBatch[]> = query(
-  { operation: OPERATION, stages: required(is.arrayOf(STAGE)) },
-  ({ operation, stages }, context) => batchesFor(operation, stages, context),
-);
+export const getTaskLinks: Query<{ kind: LinkKind; type: string; ids: readonly string[] }, (TaskLinks | null)[]> =
+  query(
+    {
+      kind: required(is.oneOf("dependencies", "parents", "failedAfter")),
+      type: required(is.text),
+      ids: required(is.arrayOf(is.text)),
+    },
+    readShownLinks,
+  );
 
 /** Returns the number of changed tasks. It skips those that no longer match, or are not as they were counted. */
 export const changeMatchingTasks: Action<

@@ -169,14 +169,15 @@ function Count({
     all: readonly Match[],
   ): Promise<void> => {
     const needsOrder = operation === "remove" ? !all.every(({ state }) => isFinished(state)) : operation !== "wake";
-    const batches = needsOrder
-      ? await inBatches(
-          operation,
-          all.map((task) => ({ ...task, type: filter.type })),
-        )
-      : inAnyOrder(all);
+    let batches: Match[][] | undefined = needsOrder ? undefined : inAnyOrder(all);
     let [next, sent, changed] = [0, 0, 0];
     await repeat(async () => {
+      if (batches === undefined) {
+        setStatus(`${done} 0 of ${plural(all.length, "task")}.`);
+        const typed = all.map((task) => ({ ...task, type: filter.type }));
+        batches = await inBatches(operation, typed, () => isStopped.current);
+        return true;
+      }
       const tasks = (batches[next++] ?? []).map(({ id, state, asOf }) => ({ id, state, asOf }));
       changed += await send("changeMatchingTasks", { ...filter, tasks, operation, keepSteps, keepCheckpoint });
       sent += tasks.length;

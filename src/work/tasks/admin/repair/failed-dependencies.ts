@@ -3,13 +3,13 @@ import type { Store } from "../../../../client/connection/store.ts";
 import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
 import { readKeys } from "../../../../client/kv/multi-read.ts";
 import { getOp } from "../../../../client/kv/requests.ts";
+import { nameOf } from "../../../../shared/task-order/rounds.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import { retryRefused } from "../../format/ambiguity.ts";
 import { keysOf } from "../../format/child-outcome.ts";
 import { copiesOf, copyKey } from "../../format/task/outcome-copy.ts";
 import type { TaskReference } from "../../format/task/record.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { nameOf } from "./cancel-order.ts";
 import type { FailedTask } from "./failed-task.ts";
 
 /** Each takes two reads, and etcd allows 128 operations in a transaction. */

@@ -3,20 +3,28 @@
  * before its children. An outcome also passes through tasks that are not cancelled, so their links are read too.
  */
 
-import type { Store } from "../../../../client/connection/store.ts";
-import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
-import { readKeys } from "../../../../client/kv/multi-read.ts";
-import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
-import { batchesOf } from "../../../storage/bulk.ts";
-import { keysOf } from "../../format/child-outcome.ts";
-import { decodeBlocked, decodeRecord } from "../../format/task/format.ts";
-import { decodeHead, memberOf } from "../../format/task/group-format.ts";
-import type { TaskReference } from "../../format/task/record.ts";
+export interface TaskReference {
+  readonly type: string;
+  readonly id: string;
+}
 
-/** A task can list 4,096 dependencies, and the lists of one read must fit in a response. */
-const BLOCKED_PER_READ = 8;
-const RECORDS_PER_READ = 64;
-const CONCURRENT_READS = 8;
+export type OpenLinkKind = "dependencies" | "parents";
+/** `failedAfter` has the dependencies of a failed task. */
+export type LinkKind = OpenLinkKind | "failedAfter";
+
+export interface TaskLinks {
+  /** The create revision of the key that has the links. */
+  readonly createdAt: number;
+  /** Orders the failed tasks of one commit. */
+  readonly run?: string | undefined;
+  readonly links: readonly TaskReference[];
+}
+
+/** Returns an entry for each task, which is null if its links cannot be read. */
+export type ReadLinks<Kind extends LinkKind = LinkKind> = (
+  kind: Kind,
+  tasks: readonly TaskReference[],
+) => Promise<(TaskLinks | null)[]>;
 
 /** Tasks that can be cancelled in any order, once the earlier rounds are. */
 export type Round = readonly (TaskReference & { readonly isAncestor?: boolean })[];
@@ -36,40 +44,14 @@ interface Node {
   createdAt: number;
 }
 
-interface LinkKind {
-  readonly perRead: number;
-  readonly keyOf: (task: TaskReference) => ByteString;
-  readonly linksIn: (kv: KeyValue, task: TaskReference) => readonly TaskReference[];
-}
-
-const DEPENDENCIES: LinkKind = {
-  perRead: BLOCKED_PER_READ,
-  keyOf: (task) => keysOf(task).blocked(task.id),
-  linksIn: ({ key, value }) => decodeBlocked(key, value).after,
-};
-
-const PARENTS: LinkKind = {
-  perRead: RECORDS_PER_READ,
-  keyOf(task) {
-    const member = memberOf(task.id);
-    return member === undefined ? keysOf(task).record(task.id) : keysOf(task).groupHead(member.group);
-  },
-  linksIn(kv, task) {
-    if (memberOf(task.id) !== undefined) return [decodeHead(kv).parent];
-    const record = decodeRecord(kv.key, kv.value);
-    return record.state === "open" && record.parent !== undefined ? [record.parent] : [];
-  },
-};
-
 /** Returns the given tasks, newest first unless a newer one is a dependency. */
 export async function dependantsFirst(
-  store: Store,
+  read: ReadLinks<OpenLinkKind>,
   tasks: readonly TaskReference[],
-  ctx: OperationContext,
 ): Promise<Round[]> {
   if (tasks.length < 2) return [tasks];
   const given = new Set(tasks);
-  const rounds = roundsOf(await readGraph(store, tasks, DEPENDENCIES, ctx));
+  const rounds = roundsOf(await readGraph(read, "dependencies", tasks));
   return rounds.map((round) => round.filter((task) => given.has(task)));
 }
 
@@ -79,12 +61,11 @@ export async function dependantsFirst(
  * @param startsWithRoots puts the given tasks without a parent into a round of their own, before all others
  */
 export async function parentsFirst(
-  store: Store,
+  read: ReadLinks<OpenLinkKind>,
   tasks: readonly TaskReference[],
-  ctx: OperationContext,
   { startsWithRoots = false }: { readonly startsWithRoots?: boolean } = {},
 ): Promise<Round[]> {
-  const nodes = await readGraph(store, tasks, PARENTS, ctx);
+  const nodes = await readGraph(read, "parents", tasks);
   const given = new Set(tasks);
   const dated = new Set<Node>();
   for (const node of nodes.filter(({ task }) => given.has(task)).sort((a, b) => a.createdAt - b.createdAt)) {
@@ -103,10 +84,9 @@ export async function parentsFirst(
 }
 
 async function readGraph(
-  store: Store,
+  read: ReadLinks<OpenLinkKind>,
+  kind: OpenLinkKind,
   tasks: readonly TaskReference[],
-  { perRead, keyOf, linksIn }: LinkKind,
-  ctx: OperationContext,
 ): Promise<Node[]> {
   const nodes = new Map<string, Node>();
   const unread: Node[] = [];
@@ -120,29 +100,17 @@ async function readGraph(
     }
     return node;
   };
-  const read = async (batch: readonly Node[]): Promise<void> => {
-    const keys = batch.map(({ task }) => keyOf(task));
-    const found = await readKeys(store, [...new Set(keys)], ctx).catch((error: unknown) => {
-      if (hasCode(error, "PERMISSION_DENIED")) return null;
-      throw error;
-    });
-    for (const [at, node] of batch.entries()) {
-      const kv = found?.get(keys[at] ?? "");
-      if (kv === undefined) continue;
-      node.createdAt = kv.createRevision;
-      try {
-        node.links.push(...linksIn(kv, node.task).map(nodeOf));
-      } catch (error) {
-        // A damaged task must remain cancellable.
-        if (!hasCode(error, "MALFORMED")) throw error;
-      }
-    }
-  };
   for (const task of tasks) nodeOf(task);
   while (unread.length > 0) {
-    // One type for each read, because the user may lack access to some.
-    const types = Map.groupBy(unread.splice(-perRead * CONCURRENT_READS), ({ task }) => task.type);
-    await Promise.all([...types.values()].flatMap((ofType) => batchesOf(ofType, perRead).map(read)));
+    const level = unread.splice(0);
+    const found = await read(
+      kind,
+      level.map(({ task }) => task),
+    );
+    for (const [at, node] of level.entries()) {
+      node.createdAt = found[at]?.createdAt ?? 0;
+      node.links.push(...(found[at]?.links ?? []).map(nodeOf));
+    }
   }
   return [...nodes.values()];
 }
