@@ -19,6 +19,7 @@ import { largeSteps } from "./scenarios/large-steps.ts";
 import { lateOutcome } from "./scenarios/late-outcomes.ts";
 import { limitedRetries } from "./scenarios/limited-retries.ts";
 import { marked } from "./scenarios/marked.ts";
+import { lostCall, pausedHolder } from "./scenarios/marked-waits.ts";
 import { partitions } from "./scenarios/partitions.ts";
 import { pausedSchedule } from "./scenarios/paused-schedule.ts";
 import { reactions } from "./scenarios/reactions.ts";
@@ -28,7 +29,7 @@ import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
 import { rewinds } from "./scenarios/rewinds.ts";
 import type { Scenario } from "./scenarios/scenario.ts";
-import { sendingTasks } from "./scenarios/sending-tasks.ts";
+import { sendingTasks, unreceivedMessage } from "./scenarios/sending-tasks.ts";
 import { sharedRefunds } from "./scenarios/shared-refunds.ts";
 import { stableNames } from "./scenarios/stable-names.ts";
 import { endedBackoff } from "./scenarios/step-backoffs.ts";
@@ -79,6 +80,9 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "unfinished-add": unfinishedAdd,
   "cancelled-group": cancelledGroup,
   "sending-tasks": sendingTasks,
+  "unreceived-message": unreceivedMessage,
+  "paused-holder": pausedHolder,
+  "lost-call": lostCall,
   "paused-schedule": pausedSchedule,
   "stuck-saga": stuckSaga,
   ...marked,

@@ -1,6 +1,6 @@
 /** State that only 0.11 and later releases write: the tasks of `tx.send`, delivered and waiting. */
 import assert from "node:assert/strict";
-import { type Scenario, WAIT } from "./scenario.ts";
+import { type Scenario, until, WAIT } from "./scenario.ts";
 
 const order = (q, name) =>
   q.tasks.define(name, async (_, task) => [await task.receive("m"), await task.receive("m"), await task.receive("m")]);
@@ -35,5 +35,30 @@ export const sendingTasks: Scenario = {
       [true, false, false].map((duplicate) => ({ duplicate })),
     );
     assert.equal(await sendings.count({ labels: { tenant: name } }), 4);
+  },
+};
+
+/** Since 0.13, a message of `tx.send` has the labels of its sending. */
+export const unreceivedMessage: Scenario = {
+  needsPostgres: true,
+  async write({ q, name, pool }) {
+    const type = order(q, name);
+    const task = await type.submit(null, { id: "t" });
+    const client = await pool.connect();
+    await client.query("BEGIN");
+    const sending = await q.inTransaction(client).send(task, "other", 1n, { labels: { tenant: name } });
+    await client.query("COMMIT");
+    client.release();
+    const worker = type.start();
+    await sending.result(WAIT);
+    await worker.drain();
+  },
+  async resume({ q, name }) {
+    const type = order(q, name);
+    await using _worker = type.start();
+    for (const value of [1, 2, 3]) await type.handle("t").send("m", value);
+    await type.handle("t").result(WAIT);
+    const failed = () => q.tasks.type(`${name}/tx.send`).count({ state: "failed", labels: { tenant: name } });
+    await until("the message is a failed delivery", async () => assert.equal(await failed(), 1));
   },
 };
