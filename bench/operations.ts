@@ -7,8 +7,10 @@
 import assert from "node:assert/strict";
 import { setTimeout as sleep } from "node:timers/promises";
 import { parseArgs } from "node:util";
+import type { Matches } from "../src/dashboard/server/routes/task-matches.ts";
 import { serveDashboard } from "../src/dashboard/server/server.ts";
 import { taskApi } from "../src/integrations/http/index.ts";
+import { batchesFor } from "../src/shared/task-order/batches.ts";
 import type { BulkOperation } from "../src/work/operations.ts";
 import { quorate } from "../test/cli/command.ts";
 import { caller, NOW } from "../test/integrations/dashboard/fixture.ts";
@@ -117,15 +119,18 @@ async function http(type: string, method: string, paths: readonly string[]): Pro
 
 /** Makes the requests of the action on all tasks that match a filter. */
 async function changeMatches(type: string, operation: BulkOperation): Promise<void> {
-  const found = new Map<string, { id: string; state: never; asOf: number }>();
-  const stage = ({ cancel: "ready", wake: "suspended", retry: "failed", remove: "failed" } as const)[operation];
+  const found = new Map<string, Matches["tasks"][number] & { type: string }>();
   for (let cursor: string | null | undefined; cursor !== null;) {
     const page = await dashboard("findTasks", { type, ...(cursor !== undefined && { cursor }) });
-    for (const { id, state, asOf } of page.tasks) found.set(id, { id, state: state as never, asOf });
+    for (const task of page.tasks) found.set(task.id, { ...task, type });
     cursor = page.cursor;
   }
-  for (const { ids } of await dashboard("orderTasks", { operation, stages: [{ type, stage, ids: [...found.keys()] }] }))
-    await dashboard("changeMatchingTasks", { type, operation, tasks: ids.flatMap((id) => found.get(id) ?? []) });
+  for (const batch of await batchesFor((request) => dashboard("getTaskLinks", request), operation, [
+    ...found.values(),
+  ])) {
+    const tasks = batch.map(({ id, state, asOf }) => ({ id, state, asOf }));
+    await dashboard("changeMatchingTasks", { type, operation, tasks });
+  }
 }
 
 const cancelling: Action["through"] = {

@@ -11,7 +11,7 @@ export const pausedHolder: Scenario = {
     await type.submitAll(["holder", "next"].map((id) => ({ input: id, id, key: "tenant" })));
     const pause = () => type.setLimits("tenant", { pausedUntil: Date.now() + DECADES_MS });
     type.work(async (_, task) => {
-      await task.step("pause", async () => void (await pause()));
+      await task.step("pause", pause);
       await task.sleep("nap", 1_000);
     });
     await until("the holder waits for its key", async () => {
