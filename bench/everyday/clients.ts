@@ -1,6 +1,6 @@
 /**
  * The producers and workers of a library, each with its own connections. `comparison.ts` forks this file with the
- * library, its server's address and a `Fleet`, and sends a `Load` for each run.
+ * library, its server's address and a `Fleet`. For each run, it sends `"restart"` and then a `Load`.
  */
 import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
@@ -9,6 +9,7 @@ import { type Client, graphileWith, load, QUEUE } from "../postgres/subjects.ts"
 import { type Payload, TEXT } from "../work/subject.ts";
 
 const CONCURRENCY = 10;
+const REGISTRATION_MS = 300;
 const [MIN_HANDLER_MS, MAX_HANDLER_MS] = [100, 400];
 
 export interface Fleet {
@@ -26,7 +27,10 @@ export interface Load {
   readonly speed: number;
 }
 
-type Library = Pick<Client, "submit" | "work" | "close">;
+interface Library extends Pick<Client, "submit" | "work" | "close"> {
+  /** Replaces the worker. Quorate then divides the partitions differently, so that a result does not depend on one split. */
+  restart?(): Promise<void>;
+}
 
 interface BullMq {
   readonly Queue: new (
@@ -57,9 +61,16 @@ async function quorate(module: string, address: string): Promise<Library> {
   const { connect } = (await import(module)) as { connect: (address: string) => Promise<Quorate> };
   const q = await connect(address);
   const type = q.tasks.type<Payload, void>(QUEUE);
+  let worker: ReturnType<typeof type.work> | undefined;
+  const work: Library["work"] = async (concurrency, run) => (worker = type.work(run, { concurrency }));
   return {
     submit: (payload) => type.submit(payload),
-    work: async (concurrency, handle) => type.work(handle, { concurrency }),
+    work,
+    restart: async () => {
+      await worker?.drain();
+      await work(CONCURRENCY, (payload) => handle(payload));
+      await sleep(REGISTRATION_MS);
+    },
     close: () => q.close(),
   };
 }
@@ -107,7 +118,13 @@ async function run({ tasks, speed }: Load): Promise<readonly number[]> {
   return waits;
 }
 
-process.on("message", (request: Load) => void run(request).then((waits) => process.send?.(waits)));
+async function serve(request: Load | "restart"): Promise<void> {
+  if (request !== "restart") return void process.send?.(await run(request));
+  await Promise.all(clients.slice(fleet.producers).map(async (worker) => await worker.restart?.()));
+  process.send?.([]);
+}
+
+process.on("message", (request: Load | "restart") => void serve(request));
 process.send?.([]);
 await once(process, "disconnect");
 await Promise.all(clients.map((client) => client.close()));

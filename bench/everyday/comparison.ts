@@ -75,6 +75,8 @@ async function meter(
   });
   await once(child, "message", { signal: exited.signal });
   return async (load) => {
+    child.send("restart");
+    await once(child, "message", { signal: exited.signal });
     const [client, server] = [cpuMs([child]), serverMs()];
     child.send(load);
     const [waits] = (await once(child, "message", { signal: exited.signal })) as [number[]];

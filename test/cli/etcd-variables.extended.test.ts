@@ -45,7 +45,7 @@ test("members configured only by ETCD_* variables form one cluster", async (t) =
   assert.deepEqual(held, [true, false, false]);
 });
 
-test("a member with existing data keeps it, and warns that it ignores ETCD_INITIAL_CLUSTER", async () => {
+test("a member with existing data keeps it, and refuses the ETCD_* variables of another cluster", async () => {
   const [client = "", peer, other] = await freeUrls(3);
   const args = ["serve", "--name=old", `--listen-client-urls=${client}`, `--listen-peer-urls=${peer}`];
   const at = ["--endpoints", client, "--command-timeout=60s"];
@@ -55,10 +55,14 @@ test("a member with existing data keeps it, and warns that it ignores ETCD_INITI
   await stop(first);
   for (const more of [{}, { ETCD_DATA_DIR: "elsewhere" }]) {
     const member = new RunningCommand(args, { cwd, env: { ETCD_INITIAL_CLUSTER: `old=${peer},b=${other}`, ...more } });
-    await member.waitForOutput(/ETCD_INITIAL_CLUSTER is ignored.*ready for clients/s);
-    assert.equal((await quorate(["get", "k", ...at])).stdout, "k\nkept\n");
-    await stop(member);
+    const { code, stderr } = await member.ended();
+    assert.match(stderr, /the member in old.quorate was not created from the ETCD_\* settings/);
+    assert.equal(code, 2);
   }
+  const again = new RunningCommand(args, { cwd });
+  await again.waitForOutput(/ready for clients/);
+  assert.equal((await quorate(["get", "k", ...at])).stdout, "k\nkept\n");
+  await stop(again);
 });
 
 test("quorate dev does not pass ETCD_* variables to its members", async () => {

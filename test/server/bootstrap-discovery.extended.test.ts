@@ -31,7 +31,7 @@ async function memberFlags(name: string, peer?: string): Promise<string[]> {
 async function discovered(args: readonly string[]): Promise<MemberOptions> {
   const { config, problems, discover } = await configure(parseCommandLine(args), {});
   assert.deepEqual(problems, []);
-  const { logLevel: _level, logFormat: _format, ...options } = config;
+  const { logLevel: _level, logFormat: _format, hasDefaultQuota: _quota, ...options } = config;
   return { ...options, ...(await discover(() => undefined)) };
 }
 

@@ -220,7 +220,7 @@ test("the dashboard names buttons that it has", async () => {
   assert.match(message, /use "Keep steps and rerun".*"Retry from here" at the step "ship"/);
   assert.doesNotMatch(message, JAVASCRIPT);
   const pages = ["state", "timeline"].map((name) =>
-    readFileSync(new URL(`../../../dashboard/pages/work/task-${name}.tsx`, import.meta.url)),
+    readFileSync(new URL(`../../../src/dashboard/app/pages/work/task-${name}.tsx`, import.meta.url)),
   );
   for (const label of Object.values(BUTTONS))
     assert.match(pages.join(), new RegExp(`label="${label}"|> *\\s+${label}\\s+<`));

@@ -75,11 +75,13 @@ describe("an upgrade of the latest release", { skip: skip || missingHistory(LATE
         ...values,
         image: { tag: "fixed" },
       });
-      const pods = [await memberPod(), await backupPod()];
+      const jobs = async () =>
+        (await api.call("GET", `/apis/batch/v1/namespaces/${namespace}/jobs`)).items.map((job) => job.metadata.uid);
+      const [pods, installedJobs] = [[await memberPod(), await backupPod()], await jobs()];
       for (const flag of ["--reuse-values", "--reset-then-reuse-values"]) {
         await run(["upgrade", "quorate", CHART, flag]);
         assert.deepEqual([await memberPod(), await backupPod()], pods);
-        assert.deepEqual((await api.call("GET", `/apis/batch/v1/namespaces/${namespace}/jobs`)).items, []);
+        assert.deepEqual(await jobs(), installedJobs);
       }
     });
   }
