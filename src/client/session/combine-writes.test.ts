@@ -49,7 +49,7 @@ test("a write is refused exactly if a comparison with each accepted write finds 
       if (expected) accepted.push(each);
     }
   });
-  fc.assert(property, { seed: 1, numRuns: 500 });
+  void fc.assert(property, { seed: 1, numRuns: 500 });
 });
 
 test("wake-ups count as operations, and only a first write may exceed the limit of bytes", () => {
