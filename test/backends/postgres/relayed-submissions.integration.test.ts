@@ -53,7 +53,8 @@ describe("submissions with debounce or unique in a transaction", { skip: missing
     ];
     await transact(async (tx) => [await tx.submitAll(plain, list), await tx.submitAll(secret, list)]);
     const counts = async () => (await encryptionReport(q)).types.map(({ location, plain }) => `${location} ${plain}`);
-    assert.deepEqual(await counts(), ["task/plain 3", "task/secret 0"]);
+    // A row that leaves the inbox during the report is counted in both places.
+    assert.match((await counts()).join(), /^task\/plain [3-6],task\/secret 0$/);
     secret.work(() => {});
     await untilRows(0);
     await until(

@@ -52,7 +52,7 @@ function recorder() {
 
 function assertHidden(log: string, text: string) {
   // A path can lose a repeated slash.
-  for (const part of text.slice(30, 90).match(/[A-Za-z\d+]{10}/g) ?? assert.fail(text))
+  for (const part of text.slice(30, 90).match(/[A-Za-z\d+]{6}/g) ?? assert.fail(text))
     assert.ok(!log.includes(part), log);
   assert.match(log, NOTICE);
 }

@@ -48,7 +48,7 @@ export const INTENDED: readonly Intended[] = [
     newer: /^step \S+ with nothing to undo: \(none\)$/,
     changelog:
       "at once, unless the task has cleanups. The replacement of a running or briefly waiting task was dropped",
-    plan: '{"script":[{"kind":"onCancel","label":1,"name":"undo"},{"kind":"step","label":2,"name":"do"}],"calls":[{"label":1,"after":2,"delayMs":0,"actions":["order.cancel()"]}],"unique":"finished"}',
+    plan: '{"script":[{"kind":"sleep","label":3,"name":"n3","ms":30},{"kind":"onCancel","label":1,"name":"undo"},{"kind":"step","label":2,"name":"do"}],"calls":[{"label":1,"after":2,"delayMs":0,"actions":["order.cancel()"]}],"unique":"finished"}',
   },
   {
     part: "workflows",
