@@ -89,7 +89,7 @@ test("a fleet does not rely on workers that are not enrolled, like those of earl
   for (const { store } of fleet.addWorkers(8, { concurrency: 1 })) {
     const txn = store.txn.bind(store);
     const isRoster = ({ type, request }) =>
-      type === "txn" ? request.success.some(isRoster) : request.key.includes("//w/ff/");
+      type === "txn" ? request.success.some(isRoster) : type === "put" && request.key.includes("//w/ff/");
     store.txn = (request, call) =>
       request.success.some(isRoster) ? Promise.reject(storeErrors.invalidArgument("refused")) : txn(request, call);
   }

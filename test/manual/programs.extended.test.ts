@@ -14,9 +14,9 @@ import { linkedFrom, manual, programsOn, read, root, withBlock } from "./page.ts
 
 const PROGRAM_MS = 120_000;
 const record = process.env["QUORATE_RECORD"] === "1";
-// methods.extended.test.ts runs examples/methods, and the bank, the billing service and the import have their own tests.
+// methods.extended.test.ts runs examples/methods, and the applications in the other excluded folders have their own tests.
 const files = globSync("examples/**/*.ts", { cwd: root })
-  .filter((file) => !file.endsWith(".d.ts") && !/^examples\/(methods|bank|billing|import)\//.test(file))
+  .filter((file) => !file.endsWith(".d.ts") && !/^examples\/(methods|bank|billing|import|saas)\//.test(file))
   .sort();
 
 /** Framework examples need other packages or servers, and the others are modules that an example loads. */

@@ -219,11 +219,11 @@ test("the dashboard names buttons that it has", async () => {
   assert.equal(code, "FAILED_PRECONDITION");
   assert.match(message, /use "Keep steps and rerun".*"Retry from here" at the step "ship"/);
   assert.doesNotMatch(message, JAVASCRIPT);
-  const pages = ["state", "timeline"].map((name) =>
-    readFileSync(new URL(`../../../src/dashboard/app/pages/work/task-${name}.tsx`, import.meta.url)),
+  const pages = ["task-state.tsx", "task-timeline.tsx", "checkpoint-choices.ts"].map((name) =>
+    readFileSync(new URL(`../../../src/dashboard/app/pages/work/${name}`, import.meta.url)),
   );
   for (const label of Object.values(BUTTONS))
-    assert.match(pages.join(), new RegExp(`label="${label}"|> *\\s+${label}\\s+<`));
+    assert.match(pages.join(), new RegExp(`label(=|: )"${label}"|> *\\s+${label}\\s+<`));
 });
 
 test("an unknown task is explained without JavaScript, except to a program", async () => {
