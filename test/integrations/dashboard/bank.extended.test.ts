@@ -28,7 +28,9 @@ test("the dashboard shows the bank at work, and names what is frozen", { skip, t
 
   await isClear();
   await page.getByRole("group", { name: "Members" }).first().getByText("3 of 3").waitFor();
-  await page.getByRole("group", { name: "Partitions" }).getByText("8 of 8").waitFor();
+  const partitions = page.getByRole("group", { name: "Partitions" });
+  await partitions.getByText("8", { exact: true }).waitFor();
+  await partitions.getByText("of 8 owned").waitFor();
   await page.getByText(/^[1-9]\d* committed, /).waitFor();
   for (const name of ["east", "auditor", "west-statements"]) {
     const { y } = await page.getByRole("link", { name, exact: true }).boundingBox();
