@@ -1,6 +1,7 @@
 /** What bulk retries and cancellations select, in which order, and at what cost. On the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { inspect } from "node:util";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { NonRetryableError } from "../../../src/core.ts";
 import { addClient, countKeysRead, type TestClient } from "../program.ts";
@@ -79,6 +80,28 @@ scenario("cancelAll() leaves a working parent whose spawned child it cancels", a
   await handle.result();
 });
 
+scenario("cancelAll() leaves a parent whose spawn has a child, but no result yet", async (client, operator) => {
+  const [txn, cancelled] = [client.store.txn.bind(client.store), Promise.withResolvers<void>()];
+  client.store.txn = async (request, options) => {
+    if (inspect(request, { depth: null }).includes('"name":"spawn: remind"')) await cancelled.promise;
+    return await txn(request, options);
+  };
+  const { handle } = await startOrder(client, (task, shipment) => task.spawn("remind", shipment, 1));
+  assert.equal(await operator.q.tasks.cancelAll({ labels }), 1);
+  cancelled.resolve();
+  await handle.result();
+});
+
+scenario("cancelAll() takes a working parent whose open call has the name of a spawn", async (client) => {
+  const { handle, refunds } = await startOrder(client, async (task, shipment) => {
+    await task.spawn("ship", shipment, 1);
+    await Promise.all([task.call("ship", shipment, 2), task.step("pack", never)]);
+  });
+  await client.q.tasks.cancelAll({ labels });
+  await assert.rejects(handle.result(), { code: "TASK_CANCELLED" });
+  assert.equal(refunds.length, 1);
+});
+
 for (const [raceName, race] of Object.entries({
   "task.race": (task, members) => task.race(members),
   "Promise.race": (_, members) => Promise.race(members),
@@ -109,6 +132,8 @@ for (const [raceName, race] of Object.entries({
 
 for (const [name, wait] of Object.entries({
   "a later call": (task, shipment) => task.call("wrap", shipment, 2),
+  "the loser": (_task, _, loser) => loser,
+  "the loser, after a step": (task, _, loser) => task.step("apologize", () => null).then(() => loser),
   "the loser, in another race": (task, _, loser) => task.race([loser, task.sleep("second limit", HOUR)]),
 })) {
   scenario(`cancelAll() takes a parent whose call has lost a race, if it waits for ${name}`, async (client) => {

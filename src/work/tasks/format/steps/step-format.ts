@@ -212,6 +212,8 @@ export interface Step extends StepIdentity, RetryFields {
   readonly child?: TaskReference | undefined;
   /** Set on a call without an outcome if the handler awaited it, and no other, when it began; see `idle-runs.ts`. */
   readonly isOnly?: true | undefined;
+  /** Set on the call of a `spawn` without an outcome. A legacy call lacks it. */
+  readonly isSpawned?: true | undefined;
   /** Set on a call of `settled()`. It has no child, and its outcome is under its idempotency key. */
   readonly awaitsGroup?: true | undefined;
   /** The number of the cleanup, among those of its name, that this step stands for; see `cleanup-pairs.ts`. */

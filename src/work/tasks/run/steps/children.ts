@@ -167,7 +167,7 @@ async function submit(
     hasErrorSpace: hasErrorSpace || undefined,
   };
   const inherited = labels({ ...delivery.value.labels, ...options.labels }, "task.call", "labels, with the parent's,");
-  const stored = (): Step => (startsLocally() ? { ...step, isOnly: true } : step);
+  const stored = (): Step => ({ ...step, isOnly: startsLocally() || undefined, isSpawned: origin.isSpawned });
   const isWritten = await log.writeWith(stored, (success) =>
     type.submit(input, { ...options, labels: inherited, id: child.id }, origin, {
       compare: [delivery.condition],

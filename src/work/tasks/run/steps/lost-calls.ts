@@ -1,6 +1,6 @@
 /**
  * Tells `cancelAll()` that every open call has lost a race, so that the end of its child cannot fail the task.
- * The marker names the newest of those calls, and says nothing of later ones. It changes only with another write.
+ * The marker names the newest of those calls, and says nothing of later ones. It is put only with another write.
  */
 
 import { idempotencyKey, PATHS, type Step, type StepData, type StepWrites } from "../../format/steps/step-format.ts";
@@ -13,6 +13,8 @@ export class LostCalls {
   /** Those that can change. A loser cannot, until the handler waits for it again. */
   readonly #watched = new Map<StepPromise<unknown>, Step>();
   #newestLoser: Step | undefined;
+  /** Whether the handler has begun to wait for a stored call since the last `changeOf`. */
+  #hasNewInterest = false;
 
   constructor(races: Pick<LostReceives, "hasLost">) {
     this.#races = races;
@@ -23,9 +25,11 @@ export class LostCalls {
     this.#watched.set(promise, step);
   }
 
-  onInterest(promise: StepPromise<unknown>): void {
+  onInterest(promise: StepPromise<unknown>, stored: StepData): void {
     const step = this.#open.get(promise);
-    if (step !== undefined) this.#watched.set(promise, step);
+    if (step === undefined) return;
+    this.#watched.set(promise, step);
+    this.#hasNewInterest ||= stored.has(PATHS.step(step));
   }
 
   onOutcome(promise: StepPromise<unknown>): void {
@@ -35,8 +39,15 @@ export class LostCalls {
 
   /** Returns null if the marker in `stored` is up to date. */
   changeOf(stored: StepData): StepWrites | null {
+    this.#hasNewInterest = false;
     const marker = this.#marker();
     return marker === (stored.get(PATHS.lostCalls) ?? null) ? null : new Map([[PATHS.lostCalls, marker]]);
+  }
+
+  /** Returns the marker's deletion if the handler awaits a loser again. No other write may follow while it waits. */
+  urgentChangeOf(stored: StepData): StepWrites | null {
+    const change = this.#hasNewInterest && stored.has(PATHS.lostCalls) ? this.changeOf(stored) : null;
+    return change?.get(PATHS.lostCalls) === null ? change : null;
   }
 
   #marker(): string | null {

@@ -111,6 +111,8 @@ export class StepRunner implements StepCalls {
       onDrained: (hasLiveWaits) => {
         // The handler has made no call whose write could carry the end of its last wait.
         if (log.hasDeferred) this.scheduler.perform(log.write());
+        const reopening = currentLostCalls()?.urgentChangeOf(log.data);
+        if (reopening) this.scheduler.perform(log.put(reopening));
         this.guard.onDrained(hasLiveWaits);
         this.#storeLosses();
         if (host.parsedInput?.isTrial === true && !this.guard.isHolding) this.#markInput();
@@ -129,8 +131,9 @@ export class StepRunner implements StepCalls {
     this.lateWork = new LateWork(parts, scheduler, isClosed);
     this.#lostReceives = parts.dryRun ? null : new LostReceives(log);
     this.#lostCalls = this.#lostReceives && new LostCalls(this.#lostReceives);
-    log.addedToWrite = () =>
-      this.#stage === "running" && !replay.isActive ? (this.#lostCalls?.changeOf(log.data) ?? null) : null;
+    const currentLostCalls = (): LostCalls | null =>
+      this.#stage === "running" && !replay.isActive ? this.#lostCalls : null;
+    log.addedToWrite = () => currentLostCalls()?.changeOf(log.data) ?? null;
     this.#retried = RetriedOrder.of({ log, host, scheduler });
     const results = new StepResults({
       parts,
@@ -382,7 +385,7 @@ export class StepRunner implements StepCalls {
     const promise: StepPromise<unknown> = new StepPromise(() => {
       this.pending.onInterest(promise);
       this.#lostReceives?.onInterest(promise);
-      this.#lostCalls?.onInterest(promise);
+      this.#lostCalls?.onInterest(promise, this.parts.log.data);
       this.scheduler.onInterest(promise);
     });
     return promise;

@@ -34,18 +34,22 @@ export async function hasOpenCall(
   ctx: OperationContext,
 ): Promise<boolean> {
   const root = keys.steps(id);
-  // A spawn is a call, and a step that is named after it.
-  const [calls, steps] = [[] as Pick<Step, "name" | "started">[], new Set<string>()];
+  const calls: Pick<Step, "name" | "started">[] = [];
+  // Only the step that is named after it tells a legacy spawn from a call. These are the calls without such a step.
+  const unpaired = new Map<string, number>();
+  const count = (name: string, change: number): unknown => unpaired.set(name, (unpaired.get(name) ?? 0) + change);
   const positions = new Map<string, number>();
   for await (const { kvs } of scanValues(store, prefixRange(root + PATHS.steps), {}, () => ctx.callOptions())) {
     for (const step of stepsOf(root, kvs)) {
-      const { kind, name, state, started } = step;
-      if (kind === "step") steps.add(name);
-      if (kind === "call") positions.set(idempotencyKey(step), started);
-      if (kind === "call" && state === "waiting") calls.push({ name, started });
+      const { kind, name, state, started, isSpawned } = step;
+      if (kind === "step") count(name, -1);
+      if (kind !== "call") continue;
+      count(`spawn: ${name}`, 1);
+      positions.set(idempotencyKey(step), started);
+      if (state === "waiting" && isSpawned !== true) calls.push({ name, started });
     }
   }
-  const open = calls.filter(({ name }) => !steps.has(`spawn: ${name}`));
+  const open = calls.filter(({ name }) => (unpaired.get(`spawn: ${name}`) ?? 0) > 0);
   if (open.length === 0) return false;
   const [marker] = (await readKeys(store, [root + PATHS.lostCalls], ctx)).values();
   const lostThrough = positions.get(marker?.value ?? "") ?? 0;
