@@ -181,6 +181,7 @@ for (const [producer, worker, expected] of [
   [{ attempts: 5 }, { maxLength: 90 }, "maxLength is unlimited in this client, but 90"],
   [{ perKey: { concurrency: 2 } }, {}, "perKey.concurrency is 2 in this client, but unlimited"],
   [{ retry: { baseMs: 7 } }, { retry: () => 1 }, "retry.baseMs is 7 in this client, but function"],
+  [{ whenEnded: { failed: "alert" } }, {}, "whenEnded.failed is alert in this client, but not set"],
   [{}, { attempts: 1, maxLength: 90 }, null],
   [{ maxLength: 50 }, { attempts: 1 }, null],
   [

@@ -12,7 +12,7 @@ import { escapeText, tabSeparated } from "./work-arguments.ts";
 
 function rowsOf(settings: Settings | null, source: string): string[][] {
   if (settings === null) return [["*", "unknown", source]];
-  return Object.entries(settings).map(([option, value]) => [option, settingText(value), source]);
+  return Object.entries(settings).map(([option, value]) => [option, settingText(option, value), source]);
 }
 
 export function addSettings(task: Command, terminal: Terminal): void {

@@ -80,8 +80,8 @@ export class ProducerCheck {
     const options = this.#differences(all);
     if (options.length > 0 && occasion === "repeat") return this.#confirmLater();
     for (const option of options) {
-      const theirs = [...new Set(all.map((each) => settingText(each[option])))].sort().join(" or ");
-      const values = `${settingText(this.#given[option])} in this client, but ${theirs} in its workers`;
+      const theirs = [...new Set(all.map((each) => settingText(option, each[option])))].sort().join(" or ");
+      const values = `${settingText(option, this.#given[option])} in this client, but ${theirs} in its workers`;
       const remedy = REMEDIES[option] ?? "the workers' value applies: set it there, or remove it here";
       warnDifference(this.#typeContext, option, values, `; ${remedy}`);
     }

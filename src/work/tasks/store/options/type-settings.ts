@@ -183,6 +183,7 @@ export function keepsLonger(settings: Settings | null, other: Settings | null): 
   return (lead("cancelled") || lead("failed") || lead("done")) > 0;
 }
 
-export function settingText(value: SettingValue | undefined): string {
+export function settingText(option: string, value: SettingValue | undefined): string {
+  if (option.startsWith("whenEnded.")) return typeof value === "string" ? value : "not set";
   return `${value ?? "unlimited"}`;
 }

@@ -82,7 +82,7 @@ export class SettingsKeeper {
       for (const option of differingOptions(this.#own, other.settings)) {
         // Its default depends on `keepMs`, whose difference is reported.
         if (option === "keepMsByState.failed" && this.#own["keepMs"] !== other.settings["keepMs"]) continue;
-        const values = `${settingText(this.#own[option])} in this worker, but ${settingText(other.settings[option])} in another`;
+        const values = `${settingText(option, this.#own[option])} in this worker, but ${settingText(option, other.settings[option])} in another`;
         const details = ` (${describeWorker(other)}); finish the deploy, or give all workers the same options`;
         warnDifference(this.#typeContext, option, values, details);
       }
