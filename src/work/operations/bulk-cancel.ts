@@ -23,16 +23,16 @@ import {
 import { type BulkOptions } from "../storage/bulk.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
 import { completeRequested } from "../tasks/admin/changes/cancel.ts";
-import { checkFilter, isUnfinished, isUnindexed, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
+import { checkFilter, isUnfinished, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
 import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "../tasks/admin/repair/cancel-descendants.ts";
 import { readLinks } from "../tasks/admin/repair/task-links.ts";
 import type { StoredTask, TaskState } from "../tasks/format/stage.ts";
 import { memberOf } from "../tasks/format/task/group-format.ts";
 import type { TaskReference } from "../tasks/format/task/record.ts";
-import { submittingTypeOf } from "../tasks/format/task/sending-task.ts";
 import { hasOpenCall, ifOnlyWaiting } from "../tasks/store/steps/idle-runs.ts";
 import { TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+import { relaysOf, withdrawRelays } from "./pending-relays.ts";
 import { selectedDependants } from "./selected-dependants.ts";
 import {
   changeCandidates,
@@ -72,31 +72,8 @@ export async function cancelAllOfType(typeContext: TaskTypeContext, options?: Ca
   using ctx = new OperationContext(typeContext.store.clock, checked);
   await moveInbox(typeContext.store, ctx);
   const totals = new Totals(checked);
-  await cancelRelays(await relaysOf(typeContext, ctx), checked, totals, ctx);
+  await withdrawRelays(await relaysOf(typeContext, ctx), { action: "cancel", search: checked.search, totals, ctx });
   return await cancelSelected([typeContext], checked, ctx, totals);
-}
-
-async function relaysOf(typeContext: TaskTypeContext, ctx: OperationContext): Promise<TaskTypeContext[]> {
-  const { store, keys, type } = typeContext;
-  if (store.databaseServer?.inbox === undefined) return [];
-  const { kvs } = await ctx.race(store.range(rangeRequest(keys.submittingMarker), ctx.callOptions()));
-  return kvs.length === 0 ? [] : [typeContext.otherType(submittingTypeOf(type))];
-}
-
-/**
- * A relay of `tx.submit` stands for the waiting task that it will submit, but has only that task's labels. It submits
- * nothing once it is cancelled, even if it runs, so a search that follows this call finds the tasks of all others.
- */
-export async function cancelRelays(
-  relays: readonly TaskTypeContext[],
-  given: CheckedCancelAll,
-  totals: Totals,
-  ctx: OperationContext,
-): Promise<void> {
-  const { search } = given;
-  if (!search.states.includes("waiting") || search.stage !== undefined || search.prefix !== "" || isUnindexed(search))
-    return;
-  await cancelSelected(relays, { ...given, search: { ...search, states: STATES.filter(isUnfinished) } }, ctx, totals);
 }
 
 /** Returns the number of cancelled tasks, without the descendants that those have cancelled. */

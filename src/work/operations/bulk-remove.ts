@@ -8,13 +8,14 @@ import type { BulkOptions } from "../storage/bulk.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
 import { removeNotices } from "../tasks/admin/changes/ending-notices.ts";
 import { removal, removeMessagesTo, warnOfKeptMessages } from "../tasks/admin/changes/remove.ts";
-import { checkFilter, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
+import { checkFilter, isUnfinished, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
 import { labelSource } from "../tasks/admin/listing/label-index.ts";
 import type { TaskState } from "../tasks/format/stage.ts";
 import { removeErrorTexts } from "../tasks/legacy/error-texts.ts";
 import { deleteStaleLabels } from "../tasks/legacy/stale-labels.ts";
 import { changeTasks, type TaskChange } from "../tasks/store/stored-task.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+import { relaysOf, withdrawRelays } from "./pending-relays.ts";
 import {
   changeCandidates,
   type FailedTasksOptions,
@@ -65,7 +66,12 @@ export async function removeOfType(typeContext: TaskTypeContext, checked: Select
   using ctx = new OperationContext(typeContext.store.clock, checked);
   await moveInbox(typeContext.store, ctx);
   await removeErrorTexts(typeContext, ctx);
-  return await removeSelected([typeContext], checked, ctx);
+  const { search, shown } = checked;
+  const totals = new Totals(checked);
+  // An operator has not seen the tasks that have yet to be submitted.
+  if (shown === undefined && search.states.some(isUnfinished))
+    await withdrawRelays(await relaysOf(typeContext, ctx), { action: "remove", search, totals, ctx });
+  return await removeSelected([typeContext], checked, ctx, totals);
 }
 
 interface RemovedType extends SelectedType {
@@ -79,9 +85,9 @@ export async function removeSelected(
   typeContexts: readonly TaskTypeContext[],
   selection: Selection,
   ctx: OperationContext,
+  totals: Totals,
 ): Promise<number> {
   const { search, shown } = selection;
-  const totals = new Totals(selection);
   const types: RemovedType[] = [];
   for (const typeContext of typeContexts) {
     const { store, keys } = typeContext;

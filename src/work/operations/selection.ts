@@ -23,6 +23,7 @@ import { Matcher } from "../tasks/admin/listing/match.ts";
 import { scanRange } from "../tasks/admin/listing/record-scan.ts";
 import { sourcesOf } from "../tasks/admin/listing/sources.ts";
 import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "../tasks/format/stage.ts";
+import { isSubmittingType } from "../tasks/format/task/sending-task.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
 import { isAsShown, type Shown, versionOf } from "./as-shown.ts";
@@ -39,6 +40,8 @@ export interface Selection extends Pick<BulkOptions, "limit">, Pick<TaskScanOpti
   readonly asOf?: number | undefined;
   /** Only the tasks with these IDs, if they are still as shown. At most `TASKS_PER_CHANGE`, of one type. */
   readonly shown?: ReadonlyMap<string, Shown> | undefined;
+  /** Leaves the unfinished relays of `tx.submit`, which `withdrawRelays` selects by the tasks that they would submit. */
+  readonly skipsRelays?: boolean;
 }
 
 export function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
@@ -52,13 +55,14 @@ export type Select = (task: StoredTask) => Promise<StoredTask | null>;
 /** @param begunAt the revision at which the call began */
 export function selectorOf(
   typeContext: TaskTypeContext,
-  { search, asOf = Number.POSITIVE_INFINITY, shown }: Selection,
+  { search, asOf = Number.POSITIVE_INFINITY, shown, skipsRelays = false }: Selection,
   begunAt: number,
   ctx: OperationContext,
 ): Select {
   const matcher = new Matcher(typeContext, search, ctx);
   const isNamed = ({ id }: StoredTask): boolean => id.startsWith(search.prefix) && shown?.has(id) !== false;
   return async (found) => {
+    if (skipsRelays && found.record.state === "open" && isSubmittingType(typeContext.type)) return null;
     const task = isNamed(found) ? await matcher.confirm(found) : null;
     if (task === null) return null;
     const [version, seen] = [versionOf(task), shown?.get(task.id)];

@@ -7,15 +7,16 @@ import { identifier } from "../../client/kv/names.ts";
 import { checkOptions, invalidArgument, type Spec } from "../../shared/arguments/check.ts";
 import { isContext } from "../../shared/arguments/context.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { type CancelAllOptions, cancelRelays, cancelSelected, checkCancelAll } from "../operations/bulk-cancel.ts";
+import { type CancelAllOptions, cancelSelected, checkCancelAll } from "../operations/bulk-cancel.ts";
 import { checkPurge, removeSelected, type TaskPurgeOptions } from "../operations/bulk-remove.ts";
+import { withdrawRelays } from "../operations/pending-relays.ts";
 import { Totals as BulkTotals } from "../operations/selection.ts";
 import { moveInbox } from "../storage/move-inbox.ts";
 import { removeNotices } from "./admin/changes/ending-notices.ts";
 import { typesWithCandidates } from "./admin/listing/candidate-types.ts";
 import { checkFilter, FILTER, type Search, type TaskFilter, type TaskScanProgress } from "./admin/listing/filter.ts";
 import { checkCount, LIST, type TaskCountOptions, type TaskSummary } from "./admin/listing/list.ts";
-import { isSubmittingType, recipientTypeOf } from "./format/task/sending-task.ts";
+import { recipientTypeOf } from "./format/task/sending-task.ts";
 import { removeAllErrorTexts } from "./legacy/error-texts.ts";
 import { checkPause, MAX_DATE_MS } from "./limits/set-limits.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
@@ -65,7 +66,7 @@ export class AllTypes {
   }
 
   async cancelAll(options: CancelAllOptions): Promise<number> {
-    const checked = checkCancelAll(options, this.#now);
+    const checked = { ...checkCancelAll(options, this.#now), skipsRelays: true };
     if (Object.keys(filterOf(options)).length === 0) {
       throw invalidArgument(
         "tasks.cancelAll: without a filter it would cancel the tasks of all types: give labels or a state",
@@ -75,23 +76,20 @@ export class AllTypes {
     await moveInbox(this.#store, ctx);
     const types = await this.#types(ctx);
     const totals = new BulkTotals(checked);
-    await cancelRelays(
-      types.filter(({ type }) => isSubmittingType(type)),
-      checked,
-      totals,
-      ctx,
-    );
+    await withdrawRelays(types, { action: "cancel", search: checked.search, totals, ctx });
     return await cancelSelected(await typesWithCandidates(types, checked.search, ctx), checked, ctx, totals);
   }
 
   /** @param asOf keeps the tasks that have changed since this revision */
   async purge(options: Partial<TaskPurgeOptions>, asOf?: number): Promise<number> {
-    const checked = { ...checkPurge(options, this.#now), asOf };
+    const checked = { ...checkPurge(options, this.#now), asOf, skipsRelays: true };
     using ctx = new OperationContext(this.#store.clock, checked);
     await moveInbox(this.#store, ctx);
     const types = await this.#types(ctx);
     await removeAllErrorTexts(types, ctx);
-    const removed = await removeSelected(await typesWithCandidates(types, checked.search, ctx), checked, ctx);
+    const totals = new BulkTotals(checked);
+    await withdrawRelays(types, { action: "remove", search: checked.search, totals, ctx });
+    const removed = await removeSelected(await typesWithCandidates(types, checked.search, ctx), checked, ctx, totals);
     await removeNotices(types, checked, ctx);
     return removed;
   }

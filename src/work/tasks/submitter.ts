@@ -377,6 +377,7 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
       const { dueMs } = submitting;
       const limits = {
         ...sendOptions(typeContext, job, options, receipt !== undefined),
+        ...(receipt !== undefined && { sentAt: receipt.submittedAt }),
         ...(dueMs !== undefined && { dueMs }),
       };
       return !(await this.#queue.sendWithin(ctx, job, limits, writes, isReplacement)).duplicate;

@@ -120,7 +120,10 @@ async function relay(
     // `cancelAll` does not wait until this worker learns of the request.
     comparison(relays.keys.cancellation(task.id), { createRevision: 0 }),
   ];
-  const receipt: Receipt = (outcome) => ({ compare, success: [receiptOp(relays.keys, task.id, outcome)] });
+  const receipt: Receipt = {
+    submittedAt: task.info().submittedAt,
+    writesOf: (outcome) => ({ compare, success: [receiptOp(relays.keys, task.id, outcome)] }),
+  };
   const stored = new StoredInput(input.value === "" ? undefined : parseStoredText(input.value));
   const { clock } = relays.store;
   const delay = input.dueMs !== undefined && { delayMs: Math.max(0, Math.ceil(input.dueMs - clock.wallClock())) };
@@ -129,7 +132,7 @@ async function relay(
     const { id, duplicate } = await submit(stored, options, { success: [], receipt });
     return { id, duplicate };
   } catch (error) {
-    const isLate = clock.wallClock() - task.info().submittedAt >= REPORTED_MS;
+    const isLate = clock.wallClock() - receipt.submittedAt >= REPORTED_MS;
     if (isLate && !task.signal.aborted && !hasCode(error, "INVALID_ARGUMENT")) {
       const problem = `${CALL}: a submission is retried without limit, and later ones of its key wait for it`;
       const remedy = `fix the cause, or cancel the task ${JSON.stringify(task.id)} of type ${JSON.stringify(relays.type)}`;

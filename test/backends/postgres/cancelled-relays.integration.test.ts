@@ -1,14 +1,37 @@
-/** `cancelAll` right after a `tx.submit` whose relay has not made its submission. */
+/** `cancelAll` and `purge` right after a `tx.submit` whose relay has not made its submission. */
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
-import { openSchema, WAIT } from "./inbox-fixture.ts";
+import { openSchema, until, WAIT } from "./inbox-fixture.ts";
 
 const replacing = { key: "booking", until: "finished", onConflict: "replace" } as const;
+const LATER = { delayMs: 600_000 };
+const WAITING = ["blocked", "waiting"] as const;
 
-describe("cancelAll and the relays of tx.submit", { skip: missing(POSTGRES), concurrency: 3 }, () => {
+/** The bulk operations, as functions of a client and a filter. */
+const OPERATIONS = {
+  "cancelAll of one type": (q, filter) => q.tasks.type("reminder").cancelAll(filter),
+  "cancelAll of all types": (q, filter) => q.tasks.cancelAll(filter),
+  "purge of one type": (q, filter) => q.tasks.type("reminder").purge({ state: WAITING, ...filter }),
+  "purge of all types": (q, filter) => q.tasks.purge({ state: WAITING, ...filter }),
+};
+
+/** Runs the type's relays, but none of its tasks, and returns the inputs of those that are left to run. */
+async function survivors(q, type) {
+  await type.pause();
+  const worker = type.work(() => {});
+  const relays = q.tasks.type(`${type.name}/tx.submit`);
+  await until("the relays have ended", async () => (await relays.count({ state: [...WAITING, "running"] })) === 0);
+  await worker.drain();
+  const tasks = await Array.fromAsync(type.list({ state: WAITING }));
+  const statuses = await Promise.all(tasks.map(({ id }) => type.handle(id).status({ details: true })));
+  return statuses.flatMap(({ input }) => input).sort((a, b) => a.localeCompare(b));
+}
+
+describe("bulk operations and the relays of tx.submit", { skip: missing(POSTGRES), concurrency: 3 }, () => {
   let server;
   before(async () => (server = await PostgresServer.start()));
   after(() => server?.stop());
@@ -32,24 +55,110 @@ describe("cancelAll and the relays of tx.submit", { skip: missing(POSTGRES), con
     assert.deepEqual(await Array.fromAsync(type.list(), (task) => task.id), [id]);
   });
 
-  for (const scope of ["one type", "all types"]) {
-    test(`a running relay submits nothing after cancelAll of ${scope}`, async (t) => {
+  for (const [name, operate] of Object.entries(OPERATIONS)) {
+    test(`${name} tests each filter on the task that a relay would submit`, async (t) => {
+      const { q, transact, open: connect } = await open(t);
+      const codec = encrypted({ keys: [{ id: "k", secret: Buffer.alloc(32, 7).toString("base64") }] });
+      const type = q.tasks.type("reminder", { codec });
+      // Like the CLI, it has neither the type's options nor its key.
+      const operator = await connect();
+      const submit = (input, options) =>
+        transact((tx) => tx.submit(type, input, { unique: { key: input, until: "finished" }, ...options }));
+      await submit("old", LATER);
+      await until(
+        "a millisecond has passed",
+        (
+          (start) => () =>
+            Date.now() > start + 1
+        )(Date.now()),
+      );
+      const submittedBefore = Date.now() - 1;
+      await submit("kept", { ...LATER, key: "other", id: "kept" });
+      await submit("kept too", { ...LATER, key: "other", unique: { key: "kept too", until: "started" } });
+      await submit("key", { ...LATER, key: "acme" });
+      const debounce = { key: "digest", windowMs: 600_000, collect: { maxItems: 10 } };
+      await transact((tx) => tx.submit(type, ["x".repeat(200_000)], { debounce, key: "acme" }));
+      await submit("prefix", { runAt: new Date(Date.now() + 600_000), id: "import/1" });
+      await submit("ready", {});
+      await submit("limited", { key: "other" });
+      await submit("dependant", { after: [await q.tasks.type("first").submit(1, LATER)] });
+
+      for (const [filter, count] of [
+        [{ key: "unique:kept" }, 0],
+        [{ step: "any" }, 0],
+        [{ submittedAfter: Date.now() + 60_000 }, 0],
+        [{ submittedBefore }, 1],
+        [{ stage: "ready", state: "waiting" }, 1],
+        [{ stage: "blockedByKey", state: "blocked" }, 1],
+        [{ state: "blocked" }, 1],
+        [{ key: "acme" }, 2],
+        [{ prefix: "import/", stage: "delayed", state: "waiting" }, 1],
+      ])
+        assert.equal(await operate(operator, filter), count, JSON.stringify(filter));
+      assert.deepEqual(await survivors(q, type), ["kept", "kept too"]);
+    });
+
+    test(`${name} also ends what a selected relay would replace`, async (t) => {
       const { q, transact } = await open(t);
       const type = q.tasks.type("reminder");
-      const labels = { booking: "a" };
-      const submitWith = type.submitWith.bind(type);
-      const ended = Promise.withResolvers();
-      t.mock.method(type, "submitWith", async (input, options, ...rest) => {
-        const cancelled = await (scope === "one type" ? type : q.tasks).cancelAll({ labels });
-        // The worker has not yet learned of the cancellation.
-        const unaware = { ...options, signal: undefined, timeoutMs: 1_000 };
-        return await submitWith(input, unaware, ...rest).finally(() => ended.resolve(cancelled));
-      });
-      type.work(() => {});
-      const relay = await transact((tx) => tx.submit(type, 1, { unique: replacing, labels, delayMs: 600_000 }));
-      assert.equal(await ended.promise, 1);
-      await assert.rejects(relay.result(WAIT), { code: "TASK_CANCELLED" });
-      assert.equal(await type.count(), 0);
+      const optionsOf = (booking, id) => ({ ...LATER, unique: { ...replacing, key: booking }, id });
+      const book = (booking, id) => transact((tx) => tx.submit(type, id, optionsOf(booking, id)));
+      const holder = await type.submit("first", optionsOf("a", "first"));
+      await type.submit("other", optionsOf("b", "other"));
+      for (const id of ["second", "selected-a"]) await book("a", id);
+      for (const id of ["selected-c", "later"]) await book("c", id);
+      assert.equal(await operate(q, { prefix: "selected" }), 2);
+      assert.equal((await holder.status()).state, "cancelled");
+      assert.deepEqual(await survivors(q, type), ["later", "other"]);
     });
+
+    for (const moment of ["before", "after"]) {
+      test(`${name} takes a task once, just ${moment} a running relay submits it`, async (t) => {
+        const { q, transact } = await open(t);
+        const type = q.tasks.type("reminder");
+        const submitWith = type.submitWith.bind(type);
+        const ended = Promise.withResolvers();
+        t.mock.method(type, "submitWith", async (input, options, ...rest) => {
+          // The worker does not learn of the cancellation in time.
+          const submit = () => submitWith(input, { ...options, signal: undefined, timeoutMs: 1_000 }, ...rest);
+          const submitted = moment === "after" ? await submit() : undefined;
+          const count = await operate(q, { key: "acme", submittedBefore });
+          try {
+            return submitted ?? (await submit());
+          } finally {
+            ended.resolve(count);
+          }
+        });
+        const relay = await transact((tx) => tx.submit(type, 1, { ...LATER, unique: replacing, key: "acme" }));
+        const submittedBefore = Date.now() + 1;
+        type.work(() => {});
+        assert.equal(await ended.promise, 1);
+        if (moment === "before") await assert.rejects(relay.result(WAIT), { code: "TASK_CANCELLED" });
+        assert.equal(await type.count({ state: WAITING }), 0);
+      });
+    }
   }
+
+  test("a purge ends an earlier relay that waits for capacity in its key's slot", async (t) => {
+    const { q, transact } = await open(t);
+    const type = q.tasks.type("reminder", { maxLength: 1 });
+    const blocker = await type.submit("blocker", LATER);
+    const book = (id) => transact((tx) => tx.submit(type, id, { ...LATER, unique: replacing, id }));
+    const [first] = [await book("first"), await book("second")];
+    const worker = type.work(() => {});
+    await until("the relay has begun", async () => (await first.status()).state === "running");
+    assert.equal(await type.purge({ state: "waiting", prefix: "second" }), 1);
+    await blocker.cancel();
+    await worker.drain();
+    assert.deepEqual(await survivors(q, type), []);
+  });
+
+  test("erase leaves nothing of a committed submission", async (t) => {
+    const { q, transact } = await open(t);
+    const type = q.tasks.type("reminder");
+    const labels = { customer: "c42" };
+    await transact((tx) => tx.submit(type, 1, { unique: replacing, labels, key: "acme" }));
+    assert.equal(await q.tasks.erase({ labels }), 1);
+    assert.equal(await q.tasks.count(), 0);
+  });
 });

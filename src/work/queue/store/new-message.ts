@@ -39,6 +39,7 @@ interface StoredOptions {
   readonly id?: string;
   readonly delayMs?: number;
   readonly dueMs?: number;
+  readonly sentAt?: number;
   readonly headers?: Readonly<Record<string, string>>;
 }
 
@@ -57,11 +58,11 @@ export function newMessage(
   options: StoredOptions,
   at: number,
 ): NewMessage {
-  const { key, id, delayMs = 0, dueMs = at + delayMs, headers } = options;
+  const { key, id, delayMs = 0, dueMs = at + delayMs, sentAt = at, headers } = options;
   const envelope: Envelope = {
     l: location.partition,
     p: location.priority,
-    at,
+    at: sentAt,
     ...(key === undefined ? {} : { k: key }),
     ...(id === undefined ? {} : { i: id }),
     ...(chunkCount === 0 ? {} : { c: chunkCount }),

@@ -36,6 +36,8 @@ export interface SendOptions extends CallOptions {
 export interface OwnerSendOptions extends SendOptions {
   /** When the message is due, in Unix milliseconds. It replaces `delayMs`, which would count from the write. */
   readonly dueMs?: number;
+  /** The time that the message reports as that of its send, in Unix milliseconds; default: now. */
+  readonly sentAt?: number;
   /** Stores the message in a hidden partition; see `layout.ts`. */
   readonly isHidden?: boolean;
   /** Sends the message even if the queue has reached `maxLength`. */

@@ -49,8 +49,13 @@ export interface TaskTypeContext {
   readonly enqueue: (job: Job, options: SubmitOptions, submitting: Submitting) => Promise<boolean>;
 }
 
-/** Returns the writes by which a submission with `debounce` or `unique` records that it has taken effect. */
-export type Receipt = (outcome: RelayedSubmission) => Required<Pick<ExtraOps, "compare" | "success">>;
+/** What a relay adds to its submission with `debounce` or `unique`. */
+export interface Receipt {
+  /** The time of `tx.submit`, in Unix milliseconds. The task keeps it, so a filter by time does not depend on the relay. */
+  readonly submittedAt: number;
+  /** Returns the writes which record that the submission has taken effect. */
+  readonly writesOf: (outcome: RelayedSubmission) => Required<Pick<ExtraOps, "compare" | "success">>;
+}
 
 /** What a submission replaces, and what it commits with. */
 export interface Submitting {

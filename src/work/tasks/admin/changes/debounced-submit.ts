@@ -73,7 +73,7 @@ export async function writePending(
       : Math.ceil(Math.max(Math.min(now + attempt.delayMs, latest), notBefore ?? 0, now + 1));
   const delayMs = dueMs === undefined ? attempt.delayMs : dueMs - now;
   const deadline = job.queueMs === undefined ? undefined : await deadlines.deadline(delayMs + job.queueMs, ctx);
-  const { compare = [], success = [] } = receipt?.({ id, duplicate: pending !== null }) ?? {};
+  const { compare = [], success = [] } = receipt?.writesOf({ id, duplicate: pending !== null }) ?? {};
   const extraOps = {
     compare: [attempt.isMarkerUnchanged, ...compare],
     success: [attempt.putMarker(encodeJson(id)), ...success],

@@ -70,7 +70,7 @@ async function takeKey({ typeContext, job, options, enqueue, receipt, ctx }: Uni
     try {
       const deadline = queueMs === undefined ? undefined : await deadlines.deadline(delayMs + queueMs, ctx);
       const task = absentTask(typeContext, job.id, id !== undefined);
-      const { compare = [], success = [] } = receipt?.({ id: job.id, duplicate: false }) ?? {};
+      const { compare = [], success = [] } = receipt?.writesOf({ id: job.id, duplicate: false }) ?? {};
       const extraOps = {
         compare: [...conditions, ...compare],
         success: holder === null ? success : [cancelHolderOp(keys, holder), ...success],

@@ -3,7 +3,7 @@
 import { putOp } from "../../../../client/kv/requests.ts";
 import { murmur53 } from "../../../../client/placement/murmur3.ts";
 import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
-import type { RequestOp } from "../../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { TaskKeys } from "./keys.ts";
 import { encodeJson } from "./record.ts";
 
@@ -66,4 +66,9 @@ export function relayKeyOf(option: "debounce" | "unique", key: string): string {
 /** Stores a relay's outcome as its checkpoint. */
 export function receiptOp(keys: TaskKeys, id: string, outcome: RelayedSubmission): RequestOp {
   return putOp(keys.checkpoint(id), encodeJson(outcome));
+}
+
+/** Whether a relay's checkpoint is its outcome. Before that, it is a string. */
+export function isReceipt(checkpoint: ByteString | undefined): boolean {
+  return checkpoint?.startsWith("{") === true;
 }
