@@ -139,6 +139,26 @@ describe("fetch behind nginx", { skip: missing(NGINX), timeout: 120_000 }, async
     await dispatcher.close();
   });
 
+  test("httpParticipant returns to plain fetch if a gateway refuses its request over HTTP/1.1", async (t) => {
+    const versions = [];
+    const tls = { cert: readFileSync(cert), key: readFileSync(key), allowHTTP1: true };
+    const server = createSecureServer(tls, async (request, response) => {
+      if (versions.push(request.httpVersion) === 1) return;
+      if (request.httpVersion === "1.1")
+        return void response.writeHead(400).end("No required SSL certificate was sent");
+      const headers = Object.entries(request.headers).filter(([name]) => !name.startsWith(":"));
+      const body = await buffer(request);
+      const reply = await handler(new Request(`http://stock${request.url}`, { method: "POST", headers, body }));
+      response.writeHead(reply.status, Object.fromEntries(reply.headers)).end(await reply.bytes());
+    });
+    await once(server.listen(0, "127.0.0.1"), "listening");
+    t.after(() => server.close());
+    using proxy = await FaultProxy.start(server.address().port);
+    const stock = httpParticipant("stock", `https://127.0.0.1:${proxy.port}`, { secret, attemptTimeoutMs: 3_000 });
+    assert.deepEqual(await stock.inDoubt({}), []);
+    assert.ok(versions.includes("1.1"));
+  });
+
   for (const allowHTTP1 of [false, true]) {
     test(`a timeout fails only one check of a server that ${allowHTTP1 ? "rejects" : "lacks"} HTTP/1.1`, async (t) => {
       const tls = { cert: readFileSync(cert), key: readFileSync(key), allowHTTP1 };

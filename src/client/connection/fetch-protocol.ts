@@ -57,9 +57,9 @@ export function fetchWithFallback({
     try {
       const response = await fetch(url, { ...init, dispatcher } as unknown as RequestInit);
       if (isExpected(response)) return response;
-      usesHttp1 = false;
-      if (!repeats) return response;
+      // It may be a gateway's refusal of a request that lacks a wrapper's client certificate, so it is not final.
       await response.body?.cancel();
+      throw new Error(`unexpected HTTP status ${response.status} over HTTP/1.1`);
     } catch (error) {
       usesHttp1 = false;
       if (!repeats || init.signal?.aborted === true) throw error;
