@@ -87,7 +87,7 @@ export class TaskGroupHandle {
     const group = await this.#find(ctx);
     if (group === undefined) return 0;
     const members = this.#typeContext.otherType(group.type);
-    const reason = await whyGroupAbandoned(members, group.id, ctx);
+    const reason = await whyGroupAbandoned(members, group.id, ctx, this.parent);
     if (reason !== null) {
       throw refusal(
         () => `the group ${JSON.stringify(this.name)} is not retried, because ${reason}: submit a new task`,

@@ -95,6 +95,19 @@ test("the failed members of a cancelled parent are not retried", async () => {
   assert.deepEqual(await countsOf(task), counts({ done: 1, failed: 1 }));
 });
 
+test("the group of a cancelled parent refuses a retry even if it has no members", async () => {
+  const parent = async (_, task, rows) => [await rows.add("page", () => []), await task.receive("never")];
+  const { run, startParent, submit } = setUp(parent);
+  startParent();
+  const task = await submit();
+  assert.equal(await run(task.group("rows").retryFailed()), 0);
+  await run(task.cancel());
+  await assert.rejects(run(task.group("rows").retryFailed()), {
+    code: "FAILED_PRECONDITION",
+    message: /was cancelled/,
+  });
+});
+
 for (const kind of ["member", "spawned child"]) {
   for (const isCancelled of [true, false]) {
     test(`a ${kind} ${isCancelled ? "is cancelled if its parent is" : "runs if its parent is not"} cancelled during retryFailed()`, async () => {

@@ -9,7 +9,7 @@ import { keysOf } from "../../format/child-outcome.ts";
 import { decodeItem, PATHS, type Step } from "../../format/steps/step-format.ts";
 import { cancels, decodeHistory, decodeRecord } from "../../format/task/format.ts";
 import { memberOf } from "../../format/task/group-format.ts";
-import type { History } from "../../format/task/record.ts";
+import type { History, TaskReference } from "../../format/task/record.ts";
 import { readHead } from "../../store/steps/groups.ts";
 import { TASKS_PER_CHANGE } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -130,15 +130,19 @@ export async function whyAbandoned(
 /**
  * Like a spawned child, the member of a group is of use unless its parent was cancelled, or has cancelled the group.
  * @param typeContext that of the members
+ * @param knownParent needed for a group without members, which has no head
  */
 export async function whyGroupAbandoned(
   typeContext: TaskTypeContext,
   group: string | undefined,
   ctx: OperationContext,
+  knownParent?: TaskReference,
 ): Promise<string | null> {
-  const head = group === undefined ? undefined : await readHead(typeContext, group, ctx);
-  if (group === undefined || head === undefined) return null;
-  const { parent, isCancelled } = head;
-  if (isCancelled) return `its parent ${parent.id} of type ${JSON.stringify(parent.type)} has cancelled the group`;
+  if (group === undefined) return null;
+  const head = await readHead(typeContext, group, ctx);
+  const parent = head?.parent ?? knownParent;
+  if (parent === undefined) return null;
+  if (head?.isCancelled)
+    return `its parent ${parent.id} of type ${JSON.stringify(parent.type)} has cancelled the group`;
   return await whyAbandoned(typeContext, group, { parent, isSpawned: true }, ctx);
 }
