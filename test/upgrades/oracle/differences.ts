@@ -25,6 +25,8 @@ export interface Intended extends Readonly<Record<keyof Difference, Expected>> {
   readonly changelog: string;
   /** Except for values: the plan that the failure has printed. The gate runs it, to check that the difference still occurs. */
   readonly plan?: string;
+  /** Whether the older version has the newer outcome in some timings. The plan then shows the difference in the first. */
+  readonly isRace?: boolean;
 }
 
 export const INTENDED: readonly Intended[] = [
@@ -38,6 +40,17 @@ export const INTENDED: readonly Intended[] = [
       /^(?!.*by the library)(result: [1-9]|(.*\n)?task \S+: cancelled|step \S+ with nothing to undo: key 1 succeeds$)/s,
     changelog: "`cancelAll()` takes a workflow in its short wait for a child",
     plan: '{"script":[{"kind":"call","label":1,"name":"n1","type":"child","script":[]}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["tasks.cancelAll({ labels })"]}],"shipments":"nowhere"}',
+  },
+  {
+    part: "workflows",
+    scenario: /unique: "finished".*(cancel\(\)|cancelAll\(\{ labels \}\)); orders\.submit(All)?\(\)/s,
+    fact: /^orders\.submit(All)?\(\)/,
+    older: /^result: duplicate/,
+    newer: /^result: accepted/,
+    changelog:
+      "at once, unless the task has cleanups. The replacement of a running or briefly waiting task was dropped",
+    plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","orders.submit()"]}],"unique":"finished"}',
+    isRace: true,
   },
   // A task that has lost its key starts neither its first cleanup, nor the step that it would undo.
   {

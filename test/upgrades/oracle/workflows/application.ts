@@ -31,6 +31,7 @@ const FIRST = "w0";
 const ignore = (): void => {};
 const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
 
+/** Timings beyond the list repeat its latencies, with other random draws. */
 export function observe(version: Version, scenario: Scenario, timing: number): Promise<Observation> {
   return new Application(version, withJitter(scenario, timing), timing).run();
 }
@@ -65,7 +66,7 @@ class Application {
   constructor(version: Version, scenario: Scenario, timing: number) {
     this.#version = version;
     this.#scenario = scenario;
-    this.#timing = TIMINGS[timing];
+    this.#timing = TIMINGS[timing % TIMINGS.length];
     this.#world = new version.MemoryWorld(timing + 1);
     this.#journal = new Journal(() => this.#world.timeline.now);
     this.#q = this.#connect(this.#timing.operatorMs);

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changedFacts, risenCosts } from "./compare.ts";
+import { changedFacts, reproduces, risenCosts } from "./compare.ts";
 
 /** Returns an observation for each character, which is the value of its only fact. */
 function timings(values: string, commits = 100) {
@@ -16,6 +16,16 @@ for (const [title, older, newer, hasChanged] of [
 ] as const) {
   test(title, () => assert.equal(changedFacts(timings(older), timings(newer)).length, +hasChanged));
 }
+
+test("a further run shows an open race only if it reaches the newer outcome in the same way", () => {
+  const run = (values: string) => ({
+    ...timings("a")[0],
+    facts: new Map(["changed", "steady", "varying"].map((name, index) => [name, values[index]])),
+  });
+  const older = [run("aaa"), run("aab")];
+  const isOpen = (further: string) => reproduces(run(further), run("baa"), older);
+  assert.deepEqual(["baa", "bab", "aaa", "bba"].map(isOpen), [true, true, false, false]);
+});
 
 test("a cost may rise by half, and fall by any amount", () => {
   const risen = (commits: number, values = "a") => risenCosts(timings("a"), timings(values, commits));

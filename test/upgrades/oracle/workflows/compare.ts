@@ -25,6 +25,9 @@ const SLACK: Record<Cost, number> = { commits: 6, replays: 3, "peak of live runs
 const ABSENT = "(none)";
 /** How many timings may hide that the newer version has opened a race. */
 const MAX_AGREEING = TIMINGS.length / 2;
+const FURTHER_TIMINGS = 4 * TIMINGS.length;
+/** The share by which further timings move the operator's calls. No drawn delay crosses the end of a short wait. */
+const MAX_SHIFT = 0.2;
 
 /** The tree takes part in two pairs, and the search for a cause repeats scenarios. */
 const observed = new Map<string, Observation>();
@@ -37,11 +40,11 @@ export async function observeOnce(version: Version, scenario: Scenario, timing: 
 }
 
 /** Tries further timings for as long as a change remains. */
-export async function compare(pair: Pair, scenario: Scenario): Promise<Change[]> {
+export async function compare(pair: Pair, scenario: Scenario, timings: number = TIMINGS.length): Promise<Change[]> {
   const older: Observation[] = [];
   const newer: Observation[] = [];
   let changes: Change[] = [];
-  for (const timing of TIMINGS.keys()) {
+  for (let timing = 0; timing < timings; timing++) {
     older.push(await observeOnce(pair.older, scenario, timing));
     newer.push(await observeOnce(pair.newer, scenario, timing));
     changes = [...changedFacts(older, newer), ...(pair.part === "workflows" ? risenCosts(older, newer) : [])];
@@ -50,6 +53,35 @@ export async function compare(pair: Pair, scenario: Scenario): Promise<Change[]>
     if (changes.length === 0 || (isCrowded && timing === 1)) break;
   }
   return changes;
+}
+
+/**
+ * Whether the older version can give the newer one's outcome, with other latencies and slightly earlier or later calls.
+ * A call then comes at a tie, which a version that is a little faster decides differently.
+ */
+export async function isOpenRace(pair: Pair, scenario: Scenario): Promise<boolean> {
+  const older: Observation[] = [];
+  for (const timing of TIMINGS.keys()) older.push(await observeOnce(pair.older, scenario, timing));
+  const newer = await observeOnce(pair.newer, scenario, 0);
+  for (let index = 0; index < FURTHER_TIMINGS; index++) {
+    const factor = 1 + (-1) ** index * MAX_SHIFT * (index / FURTHER_TIMINGS);
+    const calls = scenario.calls?.map((call) => ({ ...call, delayMs: Math.round(call.delayMs * factor) }));
+    const further = await observeOnce(pair.older, { ...scenario, calls }, TIMINGS.length + index);
+    if (reproduces(further, newer, older)) return true;
+  }
+  return false;
+}
+
+/**
+ * Whether a further run of the older version has the newer outcome. Equal changed facts are not enough, because it may have
+ * reached them in another way. So it may differ only in facts that have varied before, and have had the newer value.
+ */
+export function reproduces(further: Observation, newer: Observation, older: readonly Observation[]): boolean {
+  return [...further.facts.keys(), ...newer.facts.keys()].every((name) => {
+    const wanted = newer.facts.get(name);
+    const before = new Set(older.map(({ facts }) => facts.get(name)));
+    return further.facts.get(name) === wanted || (before.size > 1 && before.has(wanted));
+  });
 }
 
 /**

@@ -1,7 +1,7 @@
 /** Traces the changes in a scenario to their cause, separates the intended ones, and shrinks the others. */
 import { shrink } from "../../../workflows/generated/shrink.ts";
 import { type Difference, INTENDED, type Intended, reconcile } from "../differences.ts";
-import { type Change, compare, observeOnce, type Pair } from "./compare.ts";
+import { type Change, compare, isOpenRace, observeOnce, type Pair } from "./compare.ts";
 import { describe, type Scenario } from "./scenario.ts";
 
 /**
@@ -17,16 +17,19 @@ export interface Finding extends Difference {
 
 export const NO_OPERATOR = "no operator";
 
-/** Adds the operator's actions one at a time, in the order in which they happened, until the versions differ. */
-export async function findingsOf(pair: Pair, scenario: Scenario): Promise<Finding[]> {
-  const changes = await compare(pair, scenario);
+/**
+ * Adds the operator's actions one at a time, in the order in which they happened, until the versions differ.
+ * @param timings how many to try; default: all
+ */
+export async function findingsOf(pair: Pair, scenario: Scenario, timings?: number): Promise<Finding[]> {
+  const changes = await compare(pair, scenario, timings);
   if (changes.every(({ isCost }) => isCost))
     return changes.map(({ name, older, newer }) => ({ ...planned(scenario), fact: name, older, newer }));
   const observations = [await observeOnce(pair.older, scenario, 0), await observeOnce(pair.newer, scenario, 0)];
   const actions = [...new Set(observations.flatMap(({ facts }) => [...facts.keys()]))].filter(isAction);
   for (let count = 0; count < actions.length; count++) {
     const plan = withActions(scenario, actions.slice(0, count));
-    const earlier = (await compare(pair, plan)).filter(({ isCost }) => !isCost);
+    const earlier = (await compare(pair, plan, timings)).filter(({ isCost }) => !isCost);
     if (earlier.length > 0) return [await findingOf(pair, plan, actions[count - 1], earlier)];
   }
   return [await findingOf(pair, scenario, actions.at(-1), changes)];
@@ -59,7 +62,7 @@ async function findingOf(pair: Pair, plan: Scenario, action: string | undefined,
   return { ...planned(plan), fact, older: lines("older"), newer: lines("newer"), ...(call && { call: Number(call) }) };
 }
 
-/** A call with an intended difference is dropped, and the rest of the scenario is compared again. */
+/** A call with an intended difference or an open race is dropped, and the rest of the scenario is compared again. */
 export async function findUnlisted(
   pair: Pair,
   scenario: Scenario,
@@ -67,9 +70,26 @@ export async function findUnlisted(
 ): Promise<Finding | undefined> {
   const findings = await findingsOf(pair, scenario);
   const [unlisted] = reconcile(pair.part, findings, intended).unlisted as Finding[];
-  if (unlisted || findings[0]?.call === undefined) return unlisted;
-  const calls = scenario.calls?.filter(({ label }) => label !== findings[0].call);
+  const explained = unlisted ? await explanationOf(pair, unlisted, intended) : findings[0];
+  if (explained === undefined) return unlisted;
+  if (explained.call === undefined) return undefined;
+  const calls = scenario.calls?.filter(({ label }) => label !== explained.call);
   return await findUnlisted(pair, { ...scenario, calls }, intended);
+}
+
+/**
+ * An intended difference that only some timings show is no change, but what follows from it can be one, and is then
+ * traced to a later call. So this looks for the first difference in the first timing, and then for an open race.
+ */
+async function explanationOf(
+  pair: Pair,
+  finding: Finding,
+  intended: readonly Intended[],
+): Promise<Finding | undefined> {
+  if (finding.call === undefined) return undefined;
+  const [first] = await findingsOf(pair, finding.plan, 1);
+  if (first?.call !== undefined && reconcile(pair.part, [first], intended).unlisted.length === 0) return first;
+  return (await isOpenRace(pair, finding.plan)) ? finding : undefined;
 }
 
 /** The cause of a finding, and how the first workflow ends on each version. Shrinking keeps it. */

@@ -16,7 +16,8 @@ defineSearch(SEEDS);
 for (const entry of INTENDED.filter(({ part }) => part !== "values")) {
   test(`${entry.part} still differ at ${entry.fact}`, { skip: skipReason() }, async () => {
     const pair = (await loadPairs()).find(({ part }) => part === entry.part);
-    const findings = await findingsOf(pair, JSON.parse(entry.plan ?? assert.fail("the entry needs a plan")));
+    const plan = JSON.parse(entry.plan ?? assert.fail("the entry needs a plan"));
+    const findings = await findingsOf(pair, plan, entry.isRace ? 1 : undefined);
     const found = findings.map((each) => report(pair, each)).join("\n") || "no difference";
     assert.ok(
       findings.some((each) => covers(entry, each)),

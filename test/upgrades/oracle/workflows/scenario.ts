@@ -169,7 +169,9 @@ function withCleanup(
   const [cleanup, work, undo] = [one("onCancel", "undo"), plain("do"), plain("undo")];
   const loop = (...inner: Script): Instruction => ({ kind: "loop", label: one("effect").label, count: 2, body: inner });
   const optional = random.bernoulli(0.5) ? [one("recovered")] : [];
-  const caught: Instruction = { kind: "try", label: one("effect").label, body, recovery: [undo] };
+  // A handler that catches an error from outside its steps must get it in every replay.
+  const tried = body.map((each): Instruction => (each.kind === "throw" ? { ...each, fails: "always" } : each));
+  const caught: Instruction = { kind: "try", label: one("effect").label, body: tried, recovery: [undo] };
   return pick(random, [
     [cleanup, work, ...body],
     [cleanup, work, caught, one("sleep")],
