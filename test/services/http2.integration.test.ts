@@ -142,7 +142,7 @@ describe("fetch behind nginx", { skip: missing(NGINX), timeout: 120_000 }, async
   test("httpParticipant returns to plain fetch if a gateway refuses its request over HTTP/1.1", async (t) => {
     const versions = [];
     const tls = { cert: readFileSync(cert), key: readFileSync(key), allowHTTP1: true };
-    const server = createSecureServer(tls, async (request, response) => {
+    const gateway = async (request, response) => {
       if (versions.push(request.httpVersion) === 1) return;
       if (request.httpVersion === "1.1")
         return void response.writeHead(400).end("No required SSL certificate was sent");
@@ -150,7 +150,8 @@ describe("fetch behind nginx", { skip: missing(NGINX), timeout: 120_000 }, async
       const body = await buffer(request);
       const reply = await handler(new Request(`http://stock${request.url}`, { method: "POST", headers, body }));
       response.writeHead(reply.status, Object.fromEntries(reply.headers)).end(await reply.bytes());
-    });
+    };
+    const server = createSecureServer(tls, (request, response) => void gateway(request, response));
     await once(server.listen(0, "127.0.0.1"), "listening");
     t.after(() => server.close());
     using proxy = await FaultProxy.start(server.address().port);

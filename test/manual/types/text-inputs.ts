@@ -83,3 +83,9 @@ export const doubled: Promise<number> = tasks.define
   .bind(tasks)("double", (count: number) => count * 2)
   .run(1);
 export const forwarded = (...given: Parameters<Tasks["define"]>): unknown => tasks.define(...given);
+
+// The manual's way to skip the check keeps the types of the input and the result.
+const unchecked = tasks.define("unchecked" as never, (order: Order) => Object.keys(order));
+typeOf(unchecked.run(new Order())).is<Promise<string[]>>(true);
+// @ts-expect-error the input is still an Order
+void unchecked.run(1);
