@@ -65,3 +65,29 @@ test("closing the pool closes a queued connection", async () => {
   pool.close();
   assert.equal(connections.size, 0);
 });
+
+for (const purpose of ["call", "lease"]) {
+  test(`after a ${purpose} has timed out on a pooler's only connection, calls do not wait for a renewal`, async () => {
+    const { use, pass } = simulatedPool({ slots: 1 });
+    await pass(20, use(5, "lease"));
+    await pass(300, use(5));
+    assert.equal(await pass(1_500, use(1_200, purpose, 1_000)), "TIMEOUT");
+    const waitedMs = await pass(300, use(5));
+    assert.ok(waitedMs <= 200, String(waitedMs));
+  });
+}
+
+for (const wasFull of [false, true]) {
+  test(`after a timeout on a slow server${wasFull ? " that was once full" : ""}, a renewal finds its connection`, async () => {
+    const { server, serveQueue, use, pass } = simulatedPool({ slots: wasFull ? 1 : 2 });
+    await pass(20, use(5, "lease"));
+    await pass(300, use(5));
+    server.slots = 2;
+    serveQueue();
+    await pass(10);
+    server.openMs = 3_000;
+    assert.equal(await pass(1_100, use(1_500, "call", 1_000)), "TIMEOUT");
+    assert.equal(await pass(300, use(1_500, "call", 1_000)), "still running");
+    assert.equal(await pass(1_600, use(1_500, "lease")), 0);
+  });
+}

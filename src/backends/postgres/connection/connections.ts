@@ -61,6 +61,8 @@ export class Connections {
   #idleTimer: Scheduled | null = null;
   #takenAt = 0;
   #timedOutAt = Number.NEGATIVE_INFINITY;
+  /** Whether a call has used the only open connection, and the pool has had no second one since. */
+  #isSharing = false;
   #isClosed = false;
   #keepsIdle = true;
 
@@ -160,6 +162,7 @@ export class Connections {
     this.#loans[loan.queue].delete(loan);
     this.#loans[loan.purpose].delete(loan);
     if (isUsable && this.#clock.now() - loan.since < OVERDUE_MS) this.#timedOutAt = Number.NEGATIVE_INFINITY;
+    if (loan.purpose === "call" && this.#open === 1) this.#isSharing = true;
     this.#takeBack(loan.connection, loan.purpose, isUsable);
   }
 
@@ -190,10 +193,14 @@ export class Connections {
     for (const connection of this.#all) connection.destroy();
   }
 
+  get #open(): number {
+    return this.#all.size - this.#openings.size;
+  }
+
   #state(): PoolState {
     const { lease, call, background, longPoll } = this.#loans;
     const [oldestLease] = lease;
-    const open = this.#all.size - this.#openings.size;
+    const open = this.#open;
     return {
       now: this.#clock.now(),
       maxCalls: this.#limits.maxCalls,
@@ -206,7 +213,7 @@ export class Connections {
       oldestLeaseAt: oldestLease?.since ?? null,
       isRefused: this.limit.refusal !== null,
       isStalled: this.#openings.isOverdue && open > 0,
-      timedOutAt: this.#timedOutAt,
+      timedOutAt: this.#isSharing ? Number.NEGATIVE_INFINITY : this.#timedOutAt,
       isBusy: this.#limits.isEager || this.#demand.isHigh,
     };
   }
@@ -233,6 +240,7 @@ export class Connections {
 
   #takeBack(connection: Connection, purpose: Purpose, isUsable: boolean): void {
     const isIntact = isUsable && connection.isOpen && !this.#isClosed;
+    if (isIntact && this.#open > 1) this.#isSharing = false;
     if (isIntact && this.#keepsIdle && !this.#outdated.has(connection)) {
       this.#idle[purpose === "call" ? "push" : "unshift"]({ connection, since: this.#clock.now() });
       this.#scheduleIdleCheck();

@@ -43,7 +43,7 @@ export interface PoolState {
   readonly isRefused: boolean;
   /** Whether some connections work, while a new one is overdue. */
   readonly isStalled: boolean;
-  /** When a statement last timed out, or -Infinity if one has succeeded promptly since. */
+  /** When a statement last timed out, or -Infinity if one has succeeded promptly since, or calls already share the only connection. */
   readonly timedOutAt: number;
   /** Whether the load has lasted long enough to open more connections. */
   readonly isBusy: boolean;
