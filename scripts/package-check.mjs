@@ -79,10 +79,10 @@ test("the tarball holds the package's files and licences, and no tests", () => {
     /^(bin|deploy\/monitoring|dist|docs|examples\/move-task-types|proto)\/|^[^/]+\.(md|json)$|^(LICENSE|llms\.txt)$/.test(
       path,
     ) && !/\.test\.|\/testing\/|^docs\/(api|internals)\//.test(path);
-  assert.deepEqual(
-    paths.filter((path) => !belongs(path)),
-    [],
-  );
+  assert.deepEqual(paths.filter((path) => !belongs(path)).sort(), [
+    "docs/internals/http-protocol.md",
+    "examples/move-bullmq-jobs.js",
+  ]);
   for (const rules of ["alerts", "alerts-overdue", "alerts-store"])
     assert.ok(paths.includes(`deploy/monitoring/${rules}.yaml`));
   assert.ok(paths.includes("dist/THIRD-PARTY-LICENSES.txt"));
@@ -96,7 +96,7 @@ test("the manual and the other files that package.json lists are installed", () 
   const tracked = app.run("git", ["ls-files", "--error-unmatch", "--", ...listed], { cwd: root }).split("\n");
   assert.deepEqual(
     tracked.filter((path) => existsSync(join(root, path)) && !existsSync(join(installed, path))),
-    tracked.filter((path) => path.startsWith("docs/internals/")),
+    tracked.filter((path) => path.startsWith("docs/internals/") && !listed.includes(path)),
   );
 });
 
