@@ -117,3 +117,18 @@ scenario("a repeated ID replaces nothing, and a key that is free at the start ca
     message,
   });
 });
+
+scenario("a replacement cancels the children of the holder's earlier runs", async ({ q, sleep }) => {
+  const child = q.tasks.type("child");
+  const type = q.tasks.define("t", async (round: number, task) => {
+    if (round > 0) return await task.sleep("rest", 3_600_000);
+    await task.spawn("child", child, null);
+    return task.continueWith(1);
+  });
+  await using _worker = type.start();
+  const first = await type.submit(0, { unique });
+  await sleep(2_000);
+  await type.submit(1, { unique });
+  await assert.rejects(first.result(), { code: "TASK_CANCELLED" });
+  assert.equal(await child.count({ state: "cancelled" }), 1);
+});

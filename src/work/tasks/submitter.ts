@@ -28,6 +28,7 @@ import { type DebouncedSubmission, submitDebounced } from "./admin/changes/debou
 import { namesItself, requireDuplicate, warnAboutCycle } from "./admin/changes/dependency-cycles.ts";
 import { stagedQueueTimeout, startQueueTimeout } from "./admin/changes/queue-timeouts.ts";
 import { submitUnique } from "./admin/changes/unique-submit.ts";
+import { completeWithDescendants } from "./admin/repair/cancel-descendants.ts";
 import { submissionError } from "./format/errors.ts";
 import { absentTask } from "./format/stage.ts";
 import { locationOf, TASK_HEADER } from "./format/task/format.ts";
@@ -363,6 +364,7 @@ export class Submitter<In, Out, Messages extends TaskMessages> {
       options,
       enqueue: this.#enqueueWithin(ctx, receipt),
       receipt,
+      completeWithDescendants,
       ctx,
     });
     return new TaskHandle(this.#typeContext, holder ?? job.id, holder !== null);

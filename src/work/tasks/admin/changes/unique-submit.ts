@@ -8,10 +8,11 @@ import { hasCode, type OperationContext } from "../../../../client/context/opera
 import { describeNamed, keyPart } from "../../../../client/kv/names.ts";
 import { comparison } from "../../../../client/kv/requests.ts";
 import { period } from "../../../../shared/arguments/times.ts";
-import type { Compare } from "../../../../shared/wire/kv.ts";
+import type { Compare, KeyValue } from "../../../../shared/wire/kv.ts";
 import { warnIfLasting } from "../../../handlers/retried-errors.ts";
 import { waitsForCapacity } from "../../../queue/store/send-options.ts";
 import { absentTask } from "../../format/stage.ts";
+import { decodeRecord } from "../../format/task/format.ts";
 import type { Job, UniqueKey } from "../../format/task/record.ts";
 import { cancelHolderOp, decodeMarker, holdsKey, type UniqueMarker } from "../../format/unique-marker.ts";
 import type { SubmitOptions } from "../../store/options/options.ts";
@@ -27,6 +28,8 @@ interface UniqueSubmission {
   readonly options: SubmitOptions & { readonly unique: UniqueOptions };
   readonly enqueue: TaskTypeContext["enqueue"];
   readonly receipt: Receipt | undefined;
+  /** That of `../repair/cancel-descendants.ts`. */
+  readonly completeWithDescendants: (typeContext: TaskTypeContext, id: string, ctx: OperationContext) => Promise<void>;
   readonly ctx: OperationContext;
 }
 
@@ -45,7 +48,8 @@ export async function submitUnique(submission: UniqueSubmission): Promise<string
   return await taking;
 }
 
-async function takeKey({ typeContext, job, options, enqueue, receipt, ctx }: UniqueSubmission): Promise<string | null> {
+async function takeKey(submission: UniqueSubmission): Promise<string | null> {
+  const { typeContext, job, options, enqueue, receipt, ctx } = submission;
   const { keys, state } = typeContext;
   const { id, queueMs, delayMs = 0 } = options;
   if (queueMs !== undefined) period(delayMs + queueMs, "tasks.submit", "queueMs plus delayMs");
@@ -106,14 +110,23 @@ async function takeKey({ typeContext, job, options, enqueue, receipt, ctx }: Uni
     const forget = (): boolean => writes.delete(writeName);
     if (holder === null) writes.set(writeName, writing.then(forget, forget));
     if (!(await writing)) continue;
-    if (holder !== null) await finishReplaced(typeContext, holder.id, ctx);
+    if (holder !== null) await finishReplaced(submission, holder.id, record);
     return null;
   }
 }
 
-/** The submission has succeeded. If this fails, a worker of the type finishes the replaced task. */
-async function finishReplaced(typeContext: TaskTypeContext, id: string, ctx: OperationContext): Promise<void> {
-  await completeCancellations(typeContext, [id], ctx).catch((error: unknown) => {
+/** The submission has succeeded. If this fails, a worker of the type finishes the replaced task and its current children. */
+async function finishReplaced(
+  { typeContext, completeWithDescendants, ctx }: UniqueSubmission,
+  id: string,
+  recordKv: KeyValue | undefined,
+): Promise<void> {
+  const record = recordKv && decodeRecord(recordKv.key, recordKv.value);
+  const completing =
+    record?.state === "open" && record.hasSteps
+      ? completeWithDescendants(typeContext, id, ctx)
+      : completeCancellations(typeContext, [id], ctx);
+  await completing.catch((error: unknown) => {
     // A task's workers may write its children's types, even if this client may not.
     if (ctx.isDone || hasCode(error, "PERMISSION_DENIED")) return;
     warnIfLasting(

@@ -22,7 +22,7 @@ import { stopGroup } from "../../store/steps/groups.ts";
 import { readArchive, readerFor, readSteps } from "../../store/steps/read-steps.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { type Confirm, cancelTasks } from "../changes/cancel.ts";
+import { type Confirm, cancelTasks, completeCancellations } from "../changes/cancel.ts";
 import { cancelFailed, cancelUnlessDone } from "./cancel-failed.ts";
 import { warnIfRefused } from "./retried-children.ts";
 
@@ -87,6 +87,17 @@ export async function cancelWithDescendants(
   } catch (error) {
     throw hasCode(error, "TIMEOUT", "ABORTED") ? outcomeUnknown("the cancellation", error) : error;
   }
+}
+
+/** Like `completeCancellations`, for one task. */
+export async function completeWithDescendants(
+  typeContext: TaskTypeContext,
+  id: string,
+  ctx: OperationContext,
+): Promise<void> {
+  const before = await readMarkers(typeContext, [id], ctx);
+  await completeCancellations(typeContext, [id], ctx);
+  if (before.size > 0) await cancelDescendants(typeContext, [id], before, ctx);
 }
 
 /** Like `cancelTasks`. */
