@@ -9,7 +9,7 @@ export interface Operator {
   readonly order: TaskHandle<string>;
   /** The task that has reached the call's point: that workflow, or a descendant. */
   readonly task: TaskHandle<string>;
-  /** The names of the group and of the receive that the workflow has reached last. */
+  /** The names of the group and of the receive that the workflow has reached last. Before any receive, the first. */
   readonly group: string;
   readonly message: string;
   /** Submits the workflow again, with its labels and its unique key. */

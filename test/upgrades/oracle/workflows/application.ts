@@ -71,6 +71,9 @@ class Application {
     this.#journal = new Journal(() => this.#world.timeline.now);
     this.#q = this.#connect(this.#timing.operatorMs);
     this.#types = { flow: this.#q.tasks.type("order"), child: this.#q.tasks.type("shipment") };
+    // An early message waits for its receive, so that a faster version takes no other path.
+    const receive = instructionsIn(scenario.script).find((each) => each.kind === "receive");
+    if (receive) this.#latest.message = receive.name;
     this.#shared = {
       journal: this.#journal,
       errors: defineErrors(version.core.NonRetryableError),
