@@ -241,7 +241,7 @@ test("the tutorial works as written", { skip, concurrency: true }, async (t) => 
     await followSteps3And4(reader);
     assert.equal(
       await reader.run("ls"),
-      "node_modules\npackage-lock.json\npackage.json\nstore.ts\ntsconfig.json\nweb.ts\nworker.ts\n",
+      `node_modules\npackage-lock.json\npackage.json\nquorate-${manifest.version}.tgz\nstore.ts\ntsconfig.json\nweb.ts\nworker.ts\n`,
     );
   });
 
