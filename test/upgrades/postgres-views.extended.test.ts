@@ -49,10 +49,10 @@ test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, asyn
           assert.equal(row.input, null);
           row.input = LARGE;
         }
-        if (row.type === "embedded-failed-cleanups") {
+        if (row.type === "embedded-failed-cleanups" || (row.type === "embedded-shared-refunds" && row.id === "owed")) {
           // It also omits the input of a task whose cleanup has failed.
           assert.equal(row.input, null);
-          row.input = INPUTS[row.id];
+          row.input = row.type === "embedded-failed-cleanups" ? INPUTS[row.id] : row.id;
         }
         if (row.type === "embedded-typed-values") {
           const holding = (input) => ({
@@ -61,6 +61,11 @@ test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, asyn
           });
           assert.deepEqual({ input: row.input, result: row.result }, holding(SHOWN_VALUE));
           Object.assign(row, holding(VALUE));
+        }
+        if (row.type === "embedded-registered-classes") {
+          // The JSON of this class is a bigint.
+          assert.equal(row.input, "5");
+          row.input = 5n;
         }
         await assertAgrees(q, { ...row, error });
       }
