@@ -140,6 +140,8 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     await see("step backing off");
     await confirm("Run steps now");
     await backsOff(2);
+    // A refresh that began while the step ran could replace the row just before it is ticked.
+    await page.reload();
     await page
       .getByRole("row", { name: /step backing off/ })
       .getByRole("checkbox")
