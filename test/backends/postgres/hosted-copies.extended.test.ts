@@ -4,14 +4,14 @@ import { execFileSync } from "node:child_process";
 import { dirname, join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { pathToFileURL } from "node:url";
-import { blocksIn, read } from "../../manual/page.ts";
+import { read } from "../../manual/page.ts";
 import { eventually } from "../../support/eventually.ts";
 import { PostgresServer } from "../../support/postgres-server.ts";
 import { missingPostgres } from "../../support/postgres-service.ts";
 import { exercise, LIMIT, open } from "./clients.ts";
 import { PAGE, projectOfPage } from "./hosted-page.ts";
 
-const DUMP = blocksIn(read(PAGE)).find(({ text }) => text.startsWith("pg_dump")).text;
+const DUMP = `pg_dump ${/A dump with `(.+?)`/.exec(read(PAGE))[1]} "$DATABASE_URL"`;
 const project = projectOfPage();
 const load = (file, query = "") => import(`${pathToFileURL(join(project, file)).href}?${query}`);
 
