@@ -283,7 +283,8 @@ describe("the billing service", { skip }, () => {
     const file = join(temporaryDirectory(), "bad-worker.mjs");
     writeFileSync(
       file,
-      `import worker from ${JSON.stringify(join(root, "examples/billing/app/worker.ts"))};
+      `import worker, { quorateWorker } from ${JSON.stringify(join(root, "examples/billing/app/worker.ts"))};
+      export { quorateWorker };
       export default (q) => {
         const { subscription, monthly } = worker(q);
         const handler = (customer, task) => task.step("added", () => 1).then(() => subscription.handler(customer, task));
