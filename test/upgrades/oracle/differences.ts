@@ -109,6 +109,15 @@ export const INTENDED: readonly Intended[] = [
     changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","order.remove()"]}]}',
   },
+  {
+    part: "short waits",
+    scenario: /\/\/ call .*\.cancel\w*\(.*order\.cancel\(/s,
+    fact: /^order\.cancel\(.*\) during a short wait$/,
+    older: "result: false",
+    newer: "result: true",
+    changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
+    plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","order.cancel()"]}]}',
+  },
   // Values
   {
     part: "values",

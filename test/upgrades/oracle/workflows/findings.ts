@@ -39,11 +39,15 @@ function isAction(name: string): boolean {
   return name.startsWith("call ");
 }
 
-/** @param names of facts, such as "call 2.1: order.wake()" */
+/**
+ * A call keeps its `resume()`, because its pause would hide what the actions in between have done.
+ * @param names of facts, such as "call 2.1: order.wake()"
+ */
 function withActions(scenario: Scenario, names: readonly string[]): Scenario {
   const calls = scenario.calls?.flatMap((call) => {
     const count = names.filter((name) => name.startsWith(`call ${call.label}.`)).length;
-    return count === 0 ? [] : [{ ...call, actions: call.actions.slice(0, count) }];
+    const actions = call.actions.filter((action, at) => at < count || action.endsWith(".resume()"));
+    return count === 0 ? [] : [{ ...call, actions }];
   });
   return { ...scenario, calls };
 }
