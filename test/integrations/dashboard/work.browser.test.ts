@@ -142,6 +142,7 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     await backsOff(2);
     // A refresh that began while the step ran could replace the row just before it is ticked.
     await page.reload();
+    await page.evaluate(RECORD_TOASTS);
     await page
       .getByRole("row", { name: /step backing off/ })
       .getByRole("checkbox")
