@@ -39,7 +39,22 @@ export const V0_9 = ["b14e5d9"] as const;
 export const V0_10 = ["fabe68fa"] as const;
 export const V0_11 = ["f562a48c5"] as const;
 export const V0_12 = ["d0f04a6f8"] as const;
-const RELEASES: readonly string[] = [V0_1, V0_2, V0_3, V0_4, V0_5, V0_6, V0_7, V0_8, V0_9, V0_10, V0_11, V0_12].flat();
+export const V0_13 = ["772669b3a"] as const;
+const RELEASES: readonly string[] = [
+  V0_1,
+  V0_2,
+  V0_3,
+  V0_4,
+  V0_5,
+  V0_6,
+  V0_7,
+  V0_8,
+  V0_9,
+  V0_10,
+  V0_11,
+  V0_12,
+  V0_13,
+].flat();
 /** The release whose documented programs must run, and whose processes must run beside current ones. */
 export const LATEST: string = RELEASES.at(-1) as string;
 
