@@ -24,3 +24,20 @@ test("an entry covers only a difference of its part that matches in every field"
     assert.deepEqual(reconcile("workflows", [other], [entry]), { unlisted: [other], stale: [entry] });
   }
 });
+
+test("the entries for bulk calls accept only that a task in a short wait is missed", () => {
+  const missed = {
+    scenario: "await task.receive()",
+    fact: "orders.cancelAll() during a short wait",
+    older: "result: 2\ntask w0 from a short wait: cancelled",
+    newer: "result: 1\ntask w0 from a short wait: done",
+  };
+  const others = [
+    { ...missed, older: "result: 2\ntask w1: cancelled", newer: "result: 1\ntask w1: done" },
+    { ...missed, newer: "result: 3\ntask w0 from a short wait: done" },
+    { ...missed, newer: "result: 1\ntask w0 from a short wait: failed by the library" },
+    { ...missed, older: missed.newer, newer: missed.older },
+    { ...missed, fact: "orders.cancelAll()" },
+  ];
+  assert.deepEqual(reconcile("short waits", [missed, ...others]).unlisted, others);
+});

@@ -1,5 +1,6 @@
 /** What the operator can do. The text of each action is its name in plans and reports. */
 import type { Quorate, TaskHandle, TaskType } from "../../../../src/index.ts";
+import type { TaskName } from "./journal.ts";
 
 export interface Operator {
   readonly q: Quorate;
@@ -63,6 +64,17 @@ const actions = {
 
 export type Action = keyof typeof actions;
 export const ACTIONS: Record<Action, (operator: Operator) => Promise<unknown>> = actions;
+
+/** Whether an action is called on a task, on its type, or on all types. */
+export function addresses(action: Action, { order, task }: Operator, { type, id }: TaskName): boolean {
+  const subjects = {
+    order: id === order.id,
+    task: id === task.id,
+    orders: type === "flow",
+    shipments: type === "child",
+  };
+  return { ...subjects, tasks: true }[action.split(".")[0]] ?? false;
+}
 
 /** Sequences that programs use, and that independent draws would rarely give. */
 export const ROUTINES: readonly (readonly Action[])[] = [

@@ -5,8 +5,8 @@ import { crc32 } from "node:zlib";
 import type { Quorate, RunningTask, TaskHandle } from "../../../../src/index.ts";
 import { type Instruction, instructionsIn, type TypeName } from "../../../../src/simulator/cluster/steps/script.ts";
 import { defineErrors } from "../../../workflows/generated/errors.ts";
-import { ACTIONS, labels, type Operator } from "./actions.ts";
-import { Journal, type Observation } from "./journal.ts";
+import { ACTIONS, addresses, labels, type Operator } from "./actions.ts";
+import { Journal, type Observation, type TaskName } from "./journal.ts";
 import { EFFECTS, groupName, type Host, type Input, Probe } from "./probe.ts";
 import { type Call, handlerSource, mapInstructions, type Scenario } from "./scenario.ts";
 import type { Version } from "./version.ts";
@@ -122,7 +122,8 @@ class Application {
     const q = this.#connect(this.#timing.workerMs);
     const compiled = runInThisContext(handlerSource(this.#scenario));
     const handler = async (input: Input, task: RunningTask): Promise<string> => {
-      const run = this.#journal.beginRun(`${input.scope} ${input.round}`, task.signal);
+      const name = { type: input.type ?? "flow", id: task.id, scope: input.scope };
+      const run = this.#journal.beginRun(`${input.scope} ${input.round}`, name, task.signal);
       try {
         return await compiled(input, task, new Probe(host, input, task, run));
       } finally {
@@ -188,15 +189,17 @@ class Application {
     this.#pendingCalls++;
     // Calls with the same point and delay would race.
     await this.#sleep(delayMs === 0 ? 0 : delayMs + 10 * (label - 1));
-    let hadShortWait = false;
+    let waiting: TaskName[] = [];
     for (const [index, action] of actions.entries()) {
       const fact = `call ${label}.${index + 1}: ${action}`;
       // An action can end the short wait in which the next one comes.
-      hadShortWait = this.#journal.hasShortWait || (hadShortWait && !action.startsWith("sleep"));
+      waiting = action.startsWith("sleep") ? [] : [...waiting, ...this.#journal.inShortWait];
       this.#shared.isRepaired ||= action.includes("retry");
       this.#callFacts.set(fact, "does not return");
-      this.#callFacts.set(fact, await outcomeOf(() => ACTIONS[action](this.#operator(label, task))));
-      if (hadShortWait) this.#journal.notes.set(fact, "during a short wait");
+      const operator = this.#operator(label, task);
+      this.#callFacts.set(fact, await outcomeOf(() => ACTIONS[action](operator)));
+      for (const { scope } of waiting.filter((each) => addresses(action, operator, each)))
+        this.#journal.notes.set(fact, "during a short wait").set(`task ${scope}`, "from a short wait");
     }
     this.#journal.touch();
     this.#pendingCalls--;

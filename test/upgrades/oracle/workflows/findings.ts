@@ -98,7 +98,7 @@ async function explanationOf(
 
 /** The cause of a finding, and how the first workflow ends on each version. Shrinking keeps it. */
 export function kindOf({ fact, older, newer }: Finding): string {
-  const ends = [older, newer].map((lines) => /^task w0: (\S+)/m.exec(lines)?.[1]);
+  const ends = [older, newer].map((lines) => /^task w0(?: [^:]+)?: (\S+)/m.exec(lines)?.[1]);
   const skipsWork = /^step \S+ whose work was repeated.*$/.test(older)
     ? ", with a cleanup whose work was repeated"
     : "";

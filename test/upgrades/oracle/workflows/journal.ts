@@ -10,8 +10,16 @@ export interface Observation {
 
 export type Cost = "commits" | "replays" | "peak of live runs";
 
+export interface TaskName {
+  readonly type: string;
+  readonly id: string;
+  /** Its name in facts. */
+  readonly scope: string;
+}
+
 /** One call of a handler. */
 export interface Run {
+  readonly task: TaskName;
   runningSteps: number;
   activeAt: number;
   touch(): void;
@@ -58,8 +66,9 @@ export class Journal {
   }
 
   /** A run is live until its handler has ended or its signal is aborted. */
-  beginRun(scope: string, signal: AbortSignal): Run {
+  beginRun(scope: string, task: TaskName, signal: AbortSignal): Run {
     const run: Run = {
+      task,
       runningSteps: 0,
       activeAt: 0,
       touch: () => void (run.activeAt = this.activeAt = this.#now()),
@@ -73,8 +82,9 @@ export class Journal {
     return run;
   }
 
-  get hasShortWait(): boolean {
-    return this.#live.values().some((run) => run.runningSteps === 0 && this.#now() - run.activeAt < SHORT_WAIT_MS);
+  get inShortWait(): TaskName[] {
+    const isWaiting = (run: Run): boolean => run.runningSteps === 0 && this.#now() - run.activeAt < SHORT_WAIT_MS;
+    return [...this.#live].filter(isWaiting).map((run) => run.task);
   }
 
   beginStep(run: Run, at: string, key: string): Execution {

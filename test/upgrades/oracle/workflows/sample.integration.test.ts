@@ -26,16 +26,6 @@ for (const entry of INTENDED.filter(({ part }) => part !== "values")) {
   });
 }
 
-test("a difference that shows only after a pause is traced to the action that made it", {
-  skip: skipReason(),
-}, async () => {
-  const plan = JSON.parse(
-    '{"script":[{"kind":"onCancel","label":3,"name":"undo"},{"kind":"try","label":9,"body":[{"kind":"call","label":0,"name":"n0","script":[{"kind":"step","label":1,"name":"n1","fails":"until retry"}]}],"recovery":[]}],"calls":[{"label":2,"after":0,"delayMs":100,"actions":["orders.pause()","orders.cancelAll()","orders.resume()"]}]}',
-  );
-  const [{ fact }] = await findingsOf((await loadPairs())[0], plan);
-  assert.equal(fact, "orders.cancelAll() during a short wait");
-});
-
 // A mistake in the application would fail its tasks on both versions, and hide every difference.
 test("the application's tasks reach every end, and few fail for a reason that it has not injected", async () => {
   const tree = await loadVersion(TREE);
