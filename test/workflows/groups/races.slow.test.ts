@@ -31,6 +31,24 @@ for (const [name, timer] of Object.entries(TIMERS)) {
     assert.equal(await run(task.result()), "settled");
   });
 
+  for (const [ending, brokenRows] of [
+    ["succeeded", []],
+    ["failed", [0, 1]],
+  ] as const) {
+    test(`a group whose members have ${ending} late without a worker of its parent loses to a ${name}`, async () => {
+      const { run, world, startParent, startRows, submit, broken } = setUp(racing(timer));
+      const { worker } = startParent();
+      const task = await submit();
+      await run(worker.drain());
+      for (const row of brokenRows) broken.add(row);
+      await world.advance(2 * LIMIT_MS);
+      startRows();
+      await world.advance(1_000);
+      startParent();
+      assert.equal(await run(task.result()), "late");
+    });
+  }
+
   test(`a group that a worker has seen settle late loses to a ${name}`, async () => {
     const { run, world, startParent, startRows, submit, imports } = setUp(racing(timer));
     startParent();
@@ -41,6 +59,27 @@ for (const [name, timer] of Object.entries(TIMERS)) {
     await world.advance(1_000);
     await run(imports.resume());
     assert.equal(await run(task.result()), "late");
+  });
+}
+
+for (const [members, delayMs, rowOptions, winner] of [
+  ["have all ended in time", LIMIT_MS / 2, {}, "settled"],
+  ["have ended in time, except for the first", 2 * LIMIT_MS, {}, "late"],
+  ["have ended in time, and expired", LIMIT_MS / 2, { keepMs: 5_000 }, "settled"],
+] as const) {
+  test(`a parent that is busy until after its limit gets "${winner}" if its members ${members}`, async () => {
+    const parent = async (_, task, rows, { store }) => {
+      const late = task.sleep("limit", LIMIT_MS);
+      // The keys of these members fill more than one page.
+      await rows.add("page", () => [{ input: 0, delayMs }, ...itemsOf(1, 40)]);
+      await task.step("render", () => new Promise((resolve) => store.clock.after(8 * LIMIT_MS, resolve)));
+      return (await task.race({ settled: rows.settled(), late })).winner;
+    };
+    const parentOptions = { steps: { timeoutMs: 10 * LIMIT_MS } };
+    const { run, startParent, startRows, submit } = setUp(parent, { rowOptions, parentOptions });
+    startParent();
+    startRows();
+    assert.equal(await run((await submit()).result()), winner);
   });
 }
 
