@@ -23,7 +23,7 @@ describe("groups beside the latest release", { skip: missingHistory(LATEST) }, (
     assert.ok((await runGroupSeeds(40, (seed) => forRelease(groupProgramOf(seed)), Quorate)).has("retried members"));
   });
 
-  test("an older worker takes the counts from an undated report", async () => {
+  test("an older worker continues after a report without counts", async () => {
     const { run, world, connectOld, startParent, startRows, submit, imports } = await besideRelease();
     const first = startParent();
     const task = await submit();

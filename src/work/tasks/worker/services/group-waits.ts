@@ -2,7 +2,7 @@
  * Ends the calls of `settled()` that the tasks of this worker's type wait for.
  *
  * The members announce nothing. The worker that ranks first for a group watches the key of its last unfinished member,
- * as the waiter for a lock does, and looks for another when that is deleted. If there is none, it reports the counts to
+ * as the waiter for a lock does, and looks for another when that is deleted. If there is none, it reports that to
  * the mailbox, like the outcome of a child. Later ranks only poll, and ever less often.
  * Only a worker that has watched the group settle knows when that was. Any other marks its report as undated.
  */
@@ -18,11 +18,11 @@ import { repairCounts } from "../../admin/repair/member-counts.ts";
 import type { GroupReport } from "../../format/steps/added-items.ts";
 import { encodeItem, PATHS } from "../../format/steps/step-format.ts";
 import { isOpenAt } from "../../format/task/format.ts";
-import { decodeWait, type Group, type GroupCounts } from "../../format/task/group-format.ts";
+import { decodeWait, type Group } from "../../format/task/group-format.ts";
 import type { Signal } from "../../format/task/keys.ts";
 import { CheckLoop } from "../../store/check-loop.ts";
 import type { Section, Service } from "../../store/service.ts";
-import { countMembers, isSettled, unfinishedOp } from "../../store/steps/groups.ts";
+import { isSettled, unfinishedOp } from "../../store/steps/groups.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 
 /** The time between the polls of the first rank, which also repair the counts. */
@@ -112,7 +112,7 @@ export class GroupWaits implements Service {
   async #check(id: string, ctx: OperationContext): Promise<boolean> {
     const { store } = this.#typeContext;
     const awaited = this.#awaited.get(id);
-    // The counts must be read after each of these was written.
+    // The members must be read after each of these was written.
     const waits = [...(awaited?.waits.values() ?? [])];
     if (awaited === undefined || waits[0] === undefined) return false;
     const { group } = decodeWait(waits[0]);
@@ -126,9 +126,7 @@ export class GroupWaits implements Service {
       if (awaited.rank === 0 && this.#awaited.get(id) === awaited) this.#watch(id, awaited, last.kvs[0].key, revision);
       return false;
     }
-    const counts = await countMembers(store, group, ctx);
-    if (counts.unfinished > 0) return true;
-    const reports = waits.map((wait) => this.#reportOf(wait, group, counts, awaited.hasSeenEnd));
+    const reports = waits.map((wait) => this.#reportOf(wait, group, awaited.hasSeenEnd));
     const results = await Array.fromAsync(commitEach(store, reports, ctx));
     return results.some(([, isApplied]) => !isApplied);
   }
@@ -159,13 +157,12 @@ export class GroupWaits implements Service {
   }
 
   /** A task that has failed, or has moved on, gets nothing. A run that still needs the counts writes its wait again. */
-  #reportOf(wait: KeyValue, group: Group, counts: GroupCounts, isDated: boolean): ConditionalWrite {
-    const { keys, codec, store } = this.#typeContext;
+  #reportOf(wait: KeyValue, group: Group, isDated: boolean): ConditionalWrite {
+    const { keys, store } = this.#typeContext;
     const { id, path, key } = decodeWait(wait);
     const root = keys.steps(id);
-    // A legacy run takes the counts from the report.
-    const value = codec.encodeBuiltIn(counts);
-    const outcome: GroupReport = { at: store.clock.wallClock(), isUndated: isDated ? undefined : true, value };
+    // An empty value would stand for a large result. The run reads the counts itself.
+    const outcome: GroupReport = { at: store.clock.wallClock(), isUndated: isDated ? undefined : true, value: "null" };
     const ifWaiting = {
       compare: [isOpenAt(keys.record(id)), comparison(root + path, { modRevision: 0 }, ">")],
       success: [putOp(root + PATHS.outcome(key), encodeItem(outcome)), putOp(keys.resumeNotice(id), "")],
