@@ -62,7 +62,16 @@ export const FAULTS: readonly Fault[] = [
     demo: "locks",
     patches: [
       { file: "src/client/coordination/guard.ts", text: "if (!canGuard(hold)) hold.assertHeld();", replacement: ";" },
-      { file: "src/client/coordination/guard.ts", text: "{ compare, success,", replacement: "{ compare: [], success," },
+      {
+        file: "src/client/session/fenced-write.ts",
+        text: "if (!canGuard(hold)) throw fenced(hold.what);",
+        replacement: ";",
+      },
+      {
+        file: "src/client/session/fenced-write.ts",
+        text: "{ compare, success,",
+        replacement: "{ compare: [], success,",
+      },
     ],
     error: /^the guarded key: got 'paid by one'/,
   },

@@ -1,8 +1,9 @@
 /** Validates the arguments of a file set's methods. */
 
-import { badValue, checkOptions, type Rule, rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
+import { badValue, checkOptions, type Rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
+import { LOCK } from "../kv/lock-option.ts";
 import { MAX_FILE_BYTES } from "./blocks.ts";
 import type * as types from "./types.ts";
 
@@ -31,33 +32,13 @@ const storage = is.objectWith(
   "delete",
 );
 
-export function locksOf(lock: types.FileWriteOptions["lock"]): readonly types.FileLock[] {
-  if (lock === undefined) return [];
-  return "locks" in lock && lock.locks instanceof Map ? [...lock.locks.values()] : [lock as types.FileLock];
-}
-
-function isStoreLock(value: unknown): boolean {
-  if (typeof value !== "object" || value === null) return false;
-  const locks: readonly Partial<types.FileLock>[] = locksOf(value as types.FileLock);
-  return locks.length > 0 && locks.every((one) => typeof one.fence === "bigint" && one.session?.store !== undefined);
-}
-
-// A failed tryAcquire() returns null, which must not turn into an unfenced write.
-const lock: Rule = Object.assign(
-  rule(
-    "a lock from await q.lock(name).acquire() on this cluster; a lock on another backend cannot fence the write",
-    isStoreLock,
-  ),
-  { keepsNull: true as const },
-);
-
 export const FILES: Spec<types.FilesOptions> = {
   storage: (value, call, name) => (Array.isArray(value) ? is.arrayOf(storage, 1) : storage)(value, call, name),
   session: is.session,
 };
 
 // Unknown options are rejected, because ignoring a misspelled condition or grace period could lose data.
-export const WRITE: Spec<types.FileWriteOptions> = { ...is.CALL, lock, ifRevision: is.revision, [STRICT]: true };
+export const WRITE: Spec<types.FileWriteOptions> = { ...is.CALL, ...LOCK, ifRevision: is.revision, [STRICT]: true };
 export const GC: Spec<types.FileGcOptions> = {
   ...is.CALL,
   graceMs: is.duration,

@@ -14,10 +14,10 @@
  * first use: `check`, `assertHeld` and the `signal` getter read the clock instead of relying on a timer.
  *
  * Not guaranteed: that requests sent before a pause arrive while the lease is valid. Fencing tokens protect against
- * that (`client/coordination/guard.ts`; Kleppmann 2016; Jepsen, etcd 3.4.3). The guarantees also assume that the
+ * that (`fenced-write.ts`; Kleppmann 2016; Jepsen, etcd 3.4.3). The guarantees also assume that the
  * client's clock runs at most 2% slower than the store's.
  *
- * Keys: `session/<lease>`, created only after a write with an unknown outcome. See `exactly-once-writer.ts`.
+ * Keys: `session/<lease>`, created only after a write with an unknown outcome. See `generation.ts`.
  */
 
 import type { Clock } from "../../environment.ts";
@@ -29,9 +29,12 @@ import type { LeaseId } from "../../shared/wire/kv.ts";
 import { publishDiagnostic } from "../connection/diagnostics.ts";
 import type { CallOptions, LeaseGrant, Store } from "../connection/store.ts";
 import { hasCode, OperationContext } from "../context/operation-context.ts";
+import type { Fencing, WriteLock } from "../kv/lock-option.ts";
 import { countLostSessions } from "../telemetry/meter.ts";
 import { sessionClosed, sessionLost, sessionNotOpened } from "./errors.ts";
-import { ExactlyOnceWriter, type Leaseholder } from "./exactly-once-writer.ts";
+import { ExactlyOnceWriter } from "./exactly-once-writer.ts";
+import { FencedWrites } from "./fenced-write.ts";
+import type { Leaseholder } from "./generation.ts";
 import { Lifetime } from "./lifetime.ts";
 import { reportLoss } from "./loss-report.ts";
 import { patiently } from "./preliminary-request.ts";
@@ -190,6 +193,11 @@ export class Session implements SessionSource, Leaseholder, AsyncDisposable {
   nextNumber(): number {
     this.#lastNumber += 1;
     return this.#lastNumber;
+  }
+
+  /** @internal The key-value API is in a lower layer, and reaches fenced writes through a lock's session. */
+  fencing(store: Store, locks: readonly WriteLock[]): Fencing {
+    return new FencedWrites(store, locks);
   }
 
   async current(): Promise<Session> {

@@ -245,9 +245,9 @@ export const recipes: readonly Mutant[] = [
     profile: "late responses",
     patches: [
       {
-        file: "src/client/coordination/guard.ts",
-        text: "isCreatedAt(key, Number(fence)));",
-        replacement: "isCreatedAt(key, Number(fence))).slice(this.#holds.length);",
+        file: "src/client/session/fenced-write.ts",
+        text: "{ compare, success,",
+        replacement: "{ compare: [], success,",
       },
     ],
   },
