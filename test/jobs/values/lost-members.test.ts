@@ -177,3 +177,55 @@ test("an unset field of a document is undefined, and the getters of other instan
   }
   assert.deepEqual([...read], ["_doc", "dataValues"]);
 });
+
+test("a subclass leaves an instance alone that fromJSON shares", () => {
+  class Currency {
+    code;
+    constructor(code) {
+      this.code = code;
+    }
+    toJSON() {
+      return { code: this.code };
+    }
+    format() {
+      return `5 ${this.code}`;
+    }
+  }
+  class InvoiceCurrency extends Currency {
+    note = "net";
+    format() {
+      return `${this.code} 5`;
+    }
+  }
+  class Coin extends Currency {}
+  for (const shared of [new Currency("EUR"), new Coin("EUR")]) {
+    const before = Object.getOwnPropertyDescriptors(shared);
+    for (const route of routes({ Currency: { class: Currency, fromJSON: () => shared } }))
+      assert.equal(route(new InvoiceCurrency("EUR")), shared);
+    assert.deepEqual([Object.getOwnPropertyDescriptors(shared), shared.format()], [before, "5 EUR"]);
+  }
+});
+
+test("a fromJSON that converts its argument in place converts the data of a subclass once", () => {
+  class Invoice {
+    lines;
+    constructor(lines) {
+      this.lines = lines;
+    }
+    toJSON() {
+      return { lines: this.lines.map(({ amount }) => ({ amount: amount * 100 })) };
+    }
+  }
+  class Draft extends Invoice {
+    preview() {}
+  }
+  const fromJSON = ({ lines }) => {
+    for (const line of lines) line.amount /= 100;
+    return new Invoice(lines);
+  };
+  for (const route of routes({ Invoice: { class: Invoice, fromJSON } })) {
+    const copy = route(new Draft([{ amount: 12 }]));
+    assert.deepEqual(copy.lines, [{ amount: 12 }]);
+    assertLost(copy, "preview");
+  }
+});
