@@ -1,8 +1,8 @@
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
+import { wasNotDelivered } from "../../src/client/connection/not-delivered.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { CallerOptions } from "../../src/client/discovery/registry/caller.ts";
-import { wasNotDelivered } from "../../src/client/discovery/registry/not-delivered.ts";
 import { Services } from "../../src/client/discovery/registry/services.ts";
 import { SharedSession } from "../../src/client/session/shared-session.ts";
 

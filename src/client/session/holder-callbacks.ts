@@ -10,7 +10,7 @@ import type { Clock } from "../../environment.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { CallOptions } from "../connection/store.ts";
-import { graceMsOf, SHORT_GRACE_MS } from "../context/grace.ts";
+import { graceMsOf, LONG_GRACE_MS, SHORT_GRACE_MS } from "../context/grace.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { Lifetime } from "./lifetime.ts";
 
@@ -41,6 +41,8 @@ export class HolderCallbacks {
   readonly open: Lifetime = new Lifetime();
   /** Ends when the closing client's handlers, saga steps and transactions have, or shortly before their time is up. */
   readonly working: Lifetime = new Lifetime();
+  /** The grace period of the `close()` that has ended `open`. */
+  graceMs: number = LONG_GRACE_MS;
   readonly #clock: Clock;
   readonly #holds = new Set<CallbackHold>();
   readonly #idle = Promise.withResolvers<void>();
@@ -75,10 +77,11 @@ export class HolderCallbacks {
 
   /** Announces the close, and then runs `finishWork`. */
   async announce(options: CallOptions, finishWork: () => Promise<void>): Promise<void> {
+    const graceMs = graceMsOf(options);
+    if (this.open.reason === null) this.graceMs = graceMs;
     this.#startGrace();
     const end = (): void => this.working.end(clientClosing());
     // The work may itself await something that waits for `working`, and must then still be able to finish.
-    const graceMs = graceMsOf(options);
     const timer = this.#clock.after(graceMs - Math.min(SHORT_GRACE_MS, graceMs / 4), end);
     try {
       await finishWork();

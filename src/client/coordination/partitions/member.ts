@@ -25,7 +25,6 @@ import type { Joiner, JoinSettings } from "./join.ts";
 import { decodeOwner, encodeOwner, instancePrefix } from "./layout.ts";
 
 export interface MemberSettings extends HandlerSettings, JoinSettings {
-  readonly count: number;
   readonly value: string;
   readonly mismatch: (storedCount: string) => QuorateError;
   /** Outlasts a session: the members of one `own()` share it. */

@@ -7,7 +7,7 @@ import { getPrefixOp, readNamed } from "../../kv/multi-read.ts";
 import { getOp, prefixEnd, rangeRequest } from "../../kv/requests.ts";
 import { MAX_NAMES } from "../../telemetry/instruments.ts";
 import { decodeFailures, partitionsLayout } from "./layout.ts";
-import { MAX_PARTITIONS } from "./partitions.ts";
+import { MAX_PARTITIONS } from "./options.ts";
 
 /** One set of partitions, at one revision. */
 export interface Ownership {

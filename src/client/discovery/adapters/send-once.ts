@@ -2,9 +2,10 @@
  * Sends a request that is not idempotent. When `fetch` follows a redirect, a refused connection no longer proves that
  * the request was not delivered, so such errors become `PossiblyDelivered`.
  */
+
+import { wasNotDeliveredTo } from "../../connection/not-delivered.ts";
 import { PossiblyDelivered } from "../registry/call-policy.ts";
-import type { Instance } from "../registry/instance.ts";
-import { wasNotDelivered } from "../registry/not-delivered.ts";
+import { hostOf, type Instance } from "../registry/instance.ts";
 
 type Send = (input: URL, init: RequestInit) => Promise<Response>;
 
@@ -20,7 +21,8 @@ export async function sendOnce(send: Send, instance: Instance, url: URL, init: R
     try {
       return await send(url, init);
     } catch (cause) {
-      throw wasNotDelivered(cause, instance) ? cause : new PossiblyDelivered("the request failed", { cause });
+      const isUndelivered = await wasNotDeliveredTo(cause, { host: hostOf(instance), port: instance.port });
+      throw isUndelivered ? cause : new PossiblyDelivered("the request failed", { cause });
     }
   }
   const response = await send(url, { ...init, redirect: "manual" });

@@ -14,10 +14,10 @@
  */
 import { GrpcStatus } from "../../../errors.ts";
 import { pick } from "../../../shared/arguments/check.ts";
+import { wasNotDelivered } from "../../connection/not-delivered.ts";
 import { BALANCER, type BalancerOptions, balancer } from "../../placement/balance/balancer.ts";
 import type { Balancer } from "../../placement/balance/policy.ts";
 import type { Instance } from "./instance.ts";
-import { wasNotDelivered } from "./not-delivered.ts";
 
 export const DEFAULT_ATTEMPTS = 3;
 
