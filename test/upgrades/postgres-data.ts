@@ -7,8 +7,8 @@ import { connect } from "../../src/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";
 import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
-import { assertInboxRowsRun, loadAsRestarted } from "./postgres.ts";
-import { FIXTURES, releasesWith } from "./releases.ts";
+import { assertInboxRelayRuns, assertInboxRowsRun, loadAsRestarted } from "./postgres.ts";
+import { FIXTURES, releasesSince, releasesWith, V0_13 } from "./releases.ts";
 import { hasSeals, SEALED, unseal } from "./seals.ts";
 
 const schemaVersionOf = (release) =>
@@ -37,6 +37,7 @@ function schemaTests(release: string): void {
     const keys = await server.query("SELECT quorate.inspect_task_key('task/postgres-tasks//t/limited') AS key");
     assert.deepEqual(keys, [{ key: "k" }]);
     await assertInboxRowsRun(q);
+    if (releasesSince(V0_13[0]).includes(release)) await assertInboxRelayRuns(q);
     await resumeAll(t, q, contents);
   });
 

@@ -7,6 +7,7 @@ import { output } from "../support/programs.ts";
 import { WAIT } from "./scenarios/scenario.ts";
 
 const INBOX = "inbox";
+const RELAYED = "inbox-relayed";
 
 /** Closes the client as if it had crashed, and leaves committed rows of each kind in the inbox. */
 export async function crashWithInboxRows(q, server: PostgresServer): Promise<void> {
@@ -15,12 +16,14 @@ export async function crashWithInboxRows(q, server: PostgresServer): Promise<voi
   await client.query("BEGIN");
   await q.inTransaction(client).submit(q.tasks.type(INBOX), "from a client", { id: "client" });
   await q.inTransaction(client).send(q.queue(INBOX), "message");
+  const unique = { key: "k", until: "finished" };
+  await q.inTransaction(client).submit(q.tasks.type(RELAYED), "relayed", { unique });
   await client.query(`SELECT quorate.submit('${INBOX}', '"from SQL"', id => 'sql')`);
   await q.store.close();
   await client.query("COMMIT");
   client.release();
   await pool.end();
-  assert.deepEqual(await server.query("SELECT count(*)::int FROM quorate.inbox"), [{ count: 3 }]);
+  assert.deepEqual(await server.query("SELECT count(*)::int FROM quorate.inbox"), [{ count: 4 }]);
 }
 
 export async function assertInboxRowsRun(q: Quorate): Promise<void> {
@@ -30,6 +33,13 @@ export async function assertInboxRowsRun(q: Quorate): Promise<void> {
   assert.deepEqual(results, ["from a client", "from SQL"]);
   await using consumer = q.queue(INBOX).consumer();
   assert.equal((await consumer.receive(WAIT))[0]?.value, "message");
+}
+
+/** Only the fixtures of 0.13 and later have this row. */
+export async function assertInboxRelayRuns(q: Quorate): Promise<void> {
+  const ran = Promise.withResolvers();
+  await using _worker = q.tasks.type(RELAYED).work((input) => ran.resolve(input));
+  assert.equal(await ran.promise, "relayed");
 }
 
 export async function dump(server: PostgresServer, file: string): Promise<void> {

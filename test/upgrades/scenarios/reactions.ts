@@ -1,11 +1,18 @@
-/** State that only 0.13 and later write: a notice of `whenEnded`, a task that is collecting items, and a replaced task. */
+/** State that only 0.13 and later write: a notice of `whenEnded`, a task that is collecting items, and replaced tasks. */
 import assert from "node:assert/strict";
-import { DECADES_MS, type Scenario, WAIT } from "./scenario.ts";
+import { DECADES_MS, type Scenario, suspend, WAIT } from "./scenario.ts";
 
 const later = { delayMs: DECADES_MS };
 const unique = { key: "booking", until: "finished", onConflict: "replace" } as const;
 const debounce = { key: "user", windowMs: 60_000, collect: { maxItems: 10 } };
 const followed = (name) => ({ whenEnded: { cancelled: `${name}-follower` } });
+
+const booking = (q, name, events) =>
+  q.tasks.define(name, async (id, task) => {
+    task.onCancel("release", () => void events.push(`release ${id}`));
+    await task.step("book", () => void events.push(`book ${id}`));
+    if (id === "old") await task.receive("never");
+  });
 
 export const reactions: Readonly<Record<string, Scenario>> = {
   reactions: {
@@ -27,6 +34,20 @@ export const reactions: Readonly<Record<string, Scenario>> = {
       const digest = q.tasks.type(`${name}-digest`);
       const [{ id }] = await Array.fromAsync(digest.list());
       assert.deepEqual((await digest.handle(id).status({ details: true })).input, [1n, 2n]);
+    },
+  },
+  "pending-cleanup-of-replaced": {
+    async write({ q, name }) {
+      const type = booking(q, name, []);
+      await suspend(type, ["old"], { unique });
+      await type.submit("new", { id: "new", unique, priority: 1 });
+    },
+    async resume({ q, name }) {
+      const events = [];
+      const type = booking(q, name, events);
+      await using _worker = type.start({ concurrency: 2 });
+      await type.handle("new").result(WAIT);
+      assert.deepEqual(events, ["release old", "book new"]);
     },
   },
 };
