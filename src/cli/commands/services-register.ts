@@ -4,9 +4,7 @@
  *     command starts ─▶ registered ─▶ SIGTERM ─▶ draining ─(--linger)─▶ SIGTERM to the command ─▶ exited ─▶ released
  */
 import { addAbortListener } from "node:events";
-import { setTimeout as delay } from "node:timers/promises";
 import { type Command, InvalidArgumentError } from "commander";
-import { hasCode } from "../../client/context/operation-context.ts";
 import { commandCheck } from "../../client/discovery/checks/command-check.ts";
 import { grpcCheck } from "../../client/discovery/checks/grpc-check.ts";
 import { httpCheck } from "../../client/discovery/checks/http-check.ts";
@@ -48,9 +46,6 @@ interface RegisterOptions {
  * draining.
  */
 const GRACE_MS = 5_000;
-/** The time, in addition to `--ttl`, to wait for a previous instance with the same ID to expire. */
-const TTL_SLACK_MS = 5_000;
-const TAKEN_RETRY_MS = 250;
 
 export function addServicesRegister(services: Command, terminal: Terminal): void {
   const command = services
@@ -87,8 +82,9 @@ export function addServicesRegister(services: Command, terminal: Terminal): void
     command,
     "Run a command and register it as a service instance until it exits. " +
       "Without a command, the instance stays registered until Ctrl-C. On SIGTERM, SIGINT or SIGHUP, " +
-      "the instance drains for --linger before the signal is forwarded.\n\nExits with the command's exit code, " +
-      "or 69 if registration fails, for example because another instance keeps the ID for longer than --ttl.",
+      "the instance drains for --linger before the signal is forwarded. " +
+      "After a crash, it waits for the previous instance with the same ID, address and port to expire.\n\n" +
+      "Exits with the command's exit code, or 69 if registration fails, for example because another instance has the ID.",
     [
       "quorate services register shop --address 10.0.0.7 --port 8080 --check-tcp 127.0.0.1:8080 -- ./shop --listen :8080",
       "quorate services register db --id db1 --address db1.internal --port 5432 --check-command 'pg_isready -q'",
@@ -122,7 +118,7 @@ async function run(
   options: RegisterOptions,
   interrupt: Interrupt,
 ): Promise<number> {
-  const { terminal } = context;
+  const { terminal, q } = context;
   const [file, ...args] = argv;
   const group = file === undefined ? null : new ProcessGroup([file, ...args], terminal.env);
   await group?.started;
@@ -132,7 +128,7 @@ async function run(
     // Cancel the registration if the command exits first.
     void ended.then(() => registering.abort());
     const signal = AbortSignal.any([registering.signal, interrupt.signal]);
-    const registration = await registerWithRetry(context, name, options, signal).catch((error: unknown) => {
+    const registration = await q.services.register(descriptionOf(name, options), { signal }).catch((error: unknown) => {
       if (registering.signal.aborted || interrupt.first !== null) return null;
       throw error;
     });
@@ -155,28 +151,6 @@ async function run(
     );
   } finally {
     if (group !== null) await killRemainingProcesses(group);
-  }
-}
-
-/**
- * Registers the instance, retrying while its ID is taken. The previous owner may have just died, as when a supervisor
- * restarts it, and stays registered until its session expires.
- */
-async function registerWithRetry(
-  { terminal, q }: LibraryContext,
-  name: string,
-  options: RegisterOptions,
-  signal: AbortSignal,
-): Promise<Registration> {
-  const deadline = performance.now() + options.ttl + TTL_SLACK_MS;
-  for (let hasWarned = false; ; hasWarned = true) {
-    try {
-      return await q.services.register(descriptionOf(name, options), { signal });
-    } catch (error) {
-      if (!hasCode(error, "TAKEN") || performance.now() >= deadline) throw error;
-      if (!hasWarned) terminal.err(`quorate: waiting for the instance ID to become free: ${oneLine(error)}\n`);
-    }
-    await delay(TAKEN_RETRY_MS, undefined, { signal });
   }
 }
 

@@ -72,8 +72,11 @@ export class Services implements ServiceDiscovery {
 
   /**
    * Registers an instance until it is released or its process exits.
+   *
+   * If a crashed process has left an instance with the same ID, address and port, it waits for that one to expire.
+   *
    * @param given `session` defaults to the client's shared session, which is replaced if it is lost
-   * @throws QuorateError `TAKEN` if another session has registered the ID, `INVALID_ARGUMENT` for an invalid field
+   * @throws QuorateError `TAKEN` if the ID is in use, or still is after `timeoutMs`; `INVALID_ARGUMENT` for an invalid field
    */
   async register(
     given: RegisterOptions & { readonly session?: RegistrySessions },
