@@ -40,7 +40,14 @@ import {
 } from "./discovery.ts";
 import { noInstance } from "./errors.ts";
 import type { Instance, InstanceFilter } from "./instance.ts";
-import { decodeOverride, encodeOverride, firstFenceOf, instancesByService } from "./instance-snapshot.ts";
+import {
+  cachingDecoder,
+  copyInstance,
+  decodeOverride,
+  encodeOverride,
+  firstFenceOf,
+  instancesByService,
+} from "./instance-snapshot.ts";
 import { ALL_SERVICES, parseServiceKey, serviceKey, servicePrefix } from "./keys.ts";
 import { FILTER } from "./option-rules.ts";
 import { REGISTER, type RegisterOptions, Registration } from "./registration.ts";
@@ -111,17 +118,22 @@ export class Services implements ServiceDiscovery {
     options = checkOptions("services.watch", options, WATCH);
     filter = checkOptions("services.watch", filter, FILTER);
     const hasChanged = changeDetector();
+    const decode = cachingDecoder();
     for await (const { revision, kvs } of listAndWatch(this.store, prefixRange(servicePrefix(service)), options)) {
-      const instances = filterInstances(instancesByService(kvs.values()).get(service), filter);
-      if (hasChanged(instances)) yield { service, revision, instances };
+      const instances = filterInstances(instancesByService(kvs.values(), decode).get(service), filter);
+      if (hasChanged(instances)) yield { service, revision, instances: instances.map(copyInstance) };
     }
   }
 
   /** Yields all services now and after every change, until `signal` is aborted. */
   async *watchAll(options: WatchCall = {}): AsyncGenerator<ServicesView, void, undefined> {
     options = checkOptions("services.watchAll", options, WATCH);
+    const decode = cachingDecoder();
     for await (const { revision, kvs } of listAndWatch(this.store, prefixRange(ALL_SERVICES), options)) {
-      yield { revision, services: instancesByService(kvs.values()) };
+      const services = new Map<string, readonly Instance[]>();
+      for (const [name, instances] of instancesByService(kvs.values(), decode))
+        services.set(name, instances.map(copyInstance));
+      yield { revision, services };
     }
   }
 
