@@ -5,6 +5,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../../src/client/api/quorate.ts";
+import { serviceKey } from "../../../src/client/discovery/registry/keys.ts";
+import { putOp, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type BehaviourFixture, fixtureFromEnvironment, skip } from "./fixture.ts";
 
@@ -17,6 +19,19 @@ describe("services on a cluster", { skip }, () => {
   after(() => fixture?.stop());
 
   const client = (index: number): Quorate => fixture.clients[index] as Quorate;
+
+  test("register() waits for the instance of a crashed process, whose lease is not renewed", async () => {
+    const [instance, call] = [{ service: "restart", id: "a", address: "127.0.0.1", port: 80 }, { timeoutMs: 60_000 }];
+    const { store, services } = client(0);
+    const key = serviceKey({ ...instance, kind: "instance" });
+    const first = await services.register(instance, call);
+    const value = (await store.range(rangeRequest(key), call)).kvs[0]?.value ?? "";
+    await first.release(call);
+    const { id: lease } = await store.grantLease(3, 0n, call);
+    await store.txn({ compare: [], success: [putOp(key, value, lease)], failure: [] }, call);
+    await using second = await client(1).services.register(instance, call);
+    assert.deepEqual([second.registered, (await store.leaseState(lease, false, call)).ttlSeconds], [true, -1]);
+  });
 
   test("watches and callers follow registration, draining, maintenance and release across a leader failure", async () => {
     const instanceWithId = (id: string) => ({ service: "shop", id, address: "127.0.0.1", port: 80 });
