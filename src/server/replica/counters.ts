@@ -28,6 +28,8 @@ export interface PeerCounters {
 export class ReplicaCounters {
   leaderChanges = 0;
   proposalsFailed = 0;
+  /** Writes whose calls ended before they entered a batch. */
+  proposalsDropped = 0;
   readIndexes = 0;
   slowReadIndexes = 0;
   readIndexesFailed = 0;

@@ -240,3 +240,23 @@ test("a leader rejects a duplicate forwarded batch within an epoch, but accepts 
   assert.equal(forwards.accept(3, 1n, 11, 1), true);
   assert.equal(forwards.accept(4, 1n, 11, 1), true);
 });
+
+test("a command whose call has ended is dropped while it waits, also after a requeue, but not in flight", () => {
+  const { all, add } = proposals();
+  const results: string[] = [];
+  const [first, second] = [{ cancelled: false }, { cancelled: false }];
+  const report = (result: CommandResult) => results.push(result.type === "error" ? result.error.code : result.type);
+  all.add(command(), report, 1_000, { call: first });
+  all.add(command(), report, 1_000, { call: second });
+  add();
+  first.cancelled = true;
+  assert.equal(all.dropCancelled(7), 1);
+  assert.deepEqual(results, ["REQUEST_CANCELED"]);
+  const batch = all.takeBatch(1, frame);
+  assert.equal(batch?.commands.length, 2);
+  second.cancelled = true;
+  assert.equal(all.dropCancelled(7), 0);
+  all.requeue(batch.sequence);
+  assert.equal(all.dropCancelled(7), 1);
+  assert.equal(all.count, 1);
+});

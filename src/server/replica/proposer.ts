@@ -66,6 +66,7 @@ export class Proposer {
   readonly #group: GroupId;
   readonly #transport: Transport;
   readonly #ports: ProposerPorts;
+  readonly #counters: ReplicaCounters;
   readonly #proposals: Proposals;
   readonly #hint: WatcherHint;
   readonly #delay: CommitDelay;
@@ -93,6 +94,7 @@ export class Proposer {
     this.#group = options.group;
     this.#transport = options.transport;
     this.#ports = ports;
+    this.#counters = counters;
     this.#hint = new WatcherHint(options);
     this.#delay = new CommitDelay(options.commitDelay, this.#clock, () => {
       counters.commitDelaysExpired++;
@@ -130,12 +132,14 @@ export class Proposer {
   /**
    * Called at the end of an event-loop iteration. Submits about `maxBytes` of forwarded commands and the same
    * amount of local commands, unless there is no leader, or the delay after a refusal or the commit delay is still
-   * running. First updates the watcher hint, and fails the commands that are restricted to another epoch.
+   * running. First updates the watcher hint, and fails the commands that are restricted to another epoch
+   * or whose calls have ended.
    */
   feed(status: Status, now: number, revision: number, maxBytes: number): void {
     const { role, leader, epoch } = status;
     this.#hint.update(status, this.#ports.watchers(), now);
     this.#proposals.refuseOutdated(epoch, revision);
+    this.#counters.proposalsDropped += this.#proposals.dropCancelled(revision);
     if (leader === 0n || now < this.#notBefore) return;
     this.#submitHeld();
     if (this.#held.length > 0) return;

@@ -37,6 +37,11 @@ export function addConsensusMetrics(metrics: Metrics, replica: Replica, view: Cl
     () => counters.proposalsFailed,
   );
   metrics.total(
+    "quorate_proposals_dropped_total",
+    "Number of writes that were not applied because their calls had already timed out or been cancelled.",
+    () => counters.proposalsDropped,
+  );
+  metrics.total(
     "etcd_server_read_indexes_total",
     "Number of linearizable reads requested.",
     () => counters.readIndexes,
