@@ -56,6 +56,7 @@ export type ProfileName =
   | "recipes"
   | "lost responses"
   | "late responses"
+  | "late requests"
   | "pauses"
   | "queues"
   | "message groups"
@@ -389,6 +390,26 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   /** Session renewals get slow responses, and the client is then cut off before its next renewal. */
+  "late requests": {
+    faults: [],
+    members: [1, 3],
+    forMs: [3_000, 6_000],
+    shape: (plan) =>
+      withHolders(
+        plan,
+        ["mutex", "multi-lock", "semaphore", "election"],
+        { thinkMs: 30, holdMs: 50, impatience: 0.2, timeoutMs: 2_000 },
+        ({ programs }) =>
+          Array.from({ length: programs }, (_, target) => ({
+            kind: "lateRequests",
+            at: 0,
+            forMs: plan.durationMs,
+            target,
+            members: 0,
+            amount: 0.2,
+          })),
+      ),
+  },
   "late responses": {
     faults: [],
     members: [1, 3],

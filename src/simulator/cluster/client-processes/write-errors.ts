@@ -10,6 +10,7 @@ import { etcdErrors } from "../../../shared/wire/etcd-errors.ts";
 import type { RequestOp, TxnRequest } from "../../../shared/wire/kv.ts";
 import * as methods from "../../../shared/wire/methods.ts";
 import { pick } from "../plan/pick.ts";
+import { LateRequests } from "./late-requests.ts";
 
 /** Errors that etcd may return for any write that it has applied. */
 const AFTER_APPLY = [etcdErrors.timeout, etcdErrors.serverStopped, etcdErrors.requestCanceled];
@@ -29,10 +30,12 @@ export class WriteErrors {
    * client gets a timeout error.
    */
   drops: ((request: TxnRequest, part: "request" | "response") => boolean) | null = null;
+  readonly late: LateRequests;
   readonly #random: SeededRandom;
 
   constructor(random: SeededRandom) {
     this.#random = random;
+    this.late = new LateRequests(random);
   }
 
   wrap(dialler: Dialler): Dialler {
@@ -68,12 +71,16 @@ export class WriteErrors {
     }
     if (has("put") && this.drops?.(request as TxnRequest, "request") === true)
       throw responseFailure(etcdErrors.timeout);
+    const deletes = path === methods.deleteRange.path || path === methods.leaseRevoke.path || has("deleteRange");
+    const writes = needsSpace || deletes;
+    if (writes && this.late.delays(method, request, call)) throw responseFailure(etcdErrors.timeout);
+    if (writes) this.late.deliver(channel, "before a write");
     const response = await channel.call(method, request, call);
+    if (writes) this.late.deliver(channel, "after a write");
     if (has("put") && this.drops?.(request as TxnRequest, "response") === true)
       throw responseFailure(etcdErrors.timeout);
     if (needsSpace && this.full) throw responseFailure(etcdErrors.noSpace);
-    const deletes = path === methods.deleteRange.path || path === methods.leaseRevoke.path || has("deleteRange");
-    if (!(needsSpace || deletes) || !this.#random.bernoulli(this.share)) return response;
+    if (!writes || !this.#random.bernoulli(this.share)) return response;
     throw responseFailure(
       needsSpace && this.#random.bernoulli(NO_SPACE_SHARE) ? etcdErrors.noSpace : pick(this.#random, AFTER_APPLY),
     );

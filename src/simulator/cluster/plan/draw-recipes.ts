@@ -30,7 +30,7 @@ interface Profile {
 
 type DrawnKind = Exclude<
   ClientFaultKind,
-  DatabaseFaultKind | "appliedWithError" | "quotaExceeded" | "cutAtDecision" | "splitAtRecord"
+  DatabaseFaultKind | "appliedWithError" | "quotaExceeded" | "lateRequests" | "cutAtDecision" | "splitAtRecord"
 >;
 
 const profiles: { readonly [kind in DrawnKind]: Profile } = {

@@ -10,6 +10,7 @@ import type { TransportLimits } from "../../../server/peers/limits.ts";
 import { drawFaults } from "../faults/draw.ts";
 import type { FaultKind } from "../faults/fault.ts";
 import { type FastPaths, withFastPaths } from "./draw-fast-paths.ts";
+import { withLateRequests } from "./draw-late-requests.ts";
 import { drawsOutages, withOutages } from "./draw-outages.ts";
 import { recipeDurationMs, withRecipes } from "./draw-recipes.ts";
 import { drawsRepeatedPauses, withRepeatedPauses } from "./draw-repeated-pauses.ts";
@@ -89,6 +90,7 @@ export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   else if (isUnconstrained && drawsRepeatedPauses(seed)) whole = withRepeatedPauses(plan);
   else if (isUnconstrained && drawsOutages(seed)) whole = withOutages(plan);
   else if (isUnconstrained && drawsThinLinks(seed)) whole = withThinLinks(plan);
+  if (addClients === withRecipes) whole = withLateRequests(whole);
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 

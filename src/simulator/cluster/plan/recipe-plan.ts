@@ -49,6 +49,7 @@ export const clientFaultKinds = {
   clockRate: "the application's clock runs at `amount` times normal speed",
   appliedWithError: "a fraction `amount` of writes is applied but returns an error such as NOSPACE",
   quotaExceeded: "writes return NOSPACE as on a full etcd: those in flight are applied, later ones are not",
+  lateRequests: "a fraction `amount` of writes times out, and arrives only when the application writes again",
   crashVault: "a transaction participant loses power and restarts after `forMs`",
   killVault: "a transaction participant gets SIGKILL and restarts after `forMs`",
   pauseVault: "a transaction participant is paused (SIGSTOP)",

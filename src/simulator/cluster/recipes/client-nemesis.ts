@@ -46,7 +46,7 @@ export class ClientNemesis {
     const target = (isDatabaseFault(fault.kind) ? this.#workload.databases : this.#workload.clients)[fault.target];
     const process = target?.machine.process ?? null;
     // Write errors and `splitAtRecord` partitions begin whether or not the client is running.
-    const needsProcess = !["appliedWithError", "quotaExceeded", "splitAtRecord"].includes(fault.kind);
+    const needsProcess = !["appliedWithError", "quotaExceeded", "lateRequests", "splitAtRecord"].includes(fault.kind);
     if (target === undefined || (needsProcess && (process === null || process.paused))) return;
     this.#world.trace.note("nemesis", describeClientFault(fault));
     const name = `client: ${fault.kind}`;
@@ -116,6 +116,11 @@ export class ClientNemesis {
         client.writeErrors.full = true;
         return () => {
           client.writeErrors.full = false;
+        };
+      case "lateRequests":
+        client.writeErrors.late.share = fault.amount;
+        return () => {
+          client.writeErrors.late.share = 0;
         };
       default:
         return null;

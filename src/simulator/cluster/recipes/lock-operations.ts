@@ -4,6 +4,7 @@
  */
 import type { Hold } from "../../../client/coordination/hold.ts";
 import { namePrefix } from "../../../client/kv/names.ts";
+import { hasCode } from "../../../errors.ts";
 import type { BackgroundJob, ClientContext, Operation } from "./client-context.ts";
 import type { Holding } from "./history.ts";
 import { EXCLUSIVE, type HoldMode } from "./holdings.ts";
@@ -13,8 +14,9 @@ const MAX_WRITE_DELAY_MS = 3_000;
 const HAND_OVER_MS = 50;
 const RANK_COUNT = 6;
 const PERMITS = 3;
+const GUARDED_ATTEMPTS = 3;
 
-/** Keys of guarded writes: `guarded/<resource>`. */
+/** Guarded writes put `<number> <held key> <fencing token>` under `guarded/<resource>`. Later calls have higher numbers. */
 export const GUARDED_PREFIX = "guarded/";
 
 function mutexMode(name: string): HoldMode {
@@ -121,15 +123,28 @@ async function holdAndRelease(
  * are. Independently, makes a guarded write to the store with probability 0.3.
  */
 async function write(ctx: ClientContext, hold: Hold, holding: Holding): Promise<void> {
-  const { recorder, random, quorate } = ctx;
+  const { recorder, random } = ctx;
   if (holding.ordered && hold.held) {
     if (random.bernoulli(0.7)) recorder.wrote(holding, true);
     // A delayed write is already in flight, so it arrives even if the lock is lost.
     else ctx.shared.later(random.between(1, MAX_WRITE_DELAY_MS), () => recorder.wrote(holding, false));
   }
-  if (random.bernoulli(0.3)) {
-    const key = `${GUARDED_PREFIX}${holding.resource}`;
-    await quorate.guard(hold).put(key, `${hold.key} ${hold.fence}`, ctx.callOptions());
+  if (random.bernoulli(0.3)) await writeGuarded(ctx, hold, `${GUARDED_PREFIX}${holding.resource}`);
+}
+
+/** After an unknown outcome, writes a newer value, as an owner does who keeps its state in memory. */
+async function writeGuarded(ctx: ClientContext, lock: Hold, key: string): Promise<void> {
+  const { quorate, shared } = ctx;
+  for (let attempt = 1; ; attempt++) {
+    const number = shared.nextNumber("guarded write");
+    const [value, call] = [`${number} ${lock.key} ${lock.fence}`, ctx.callOptions()];
+    try {
+      if (number % 2 === 0) await quorate.kv.put(key, value, { ...call, lock });
+      else await quorate.guard(lock).put(key, value, call);
+      return;
+    } catch (error) {
+      if (!hasCode(error, "OUTCOME_UNKNOWN") || attempt === GUARDED_ATTEMPTS) throw error;
+    }
   }
 }
 

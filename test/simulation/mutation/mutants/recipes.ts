@@ -251,4 +251,20 @@ export const recipes: readonly Mutant[] = [
       },
     ],
   },
+  {
+    name: "guard-without-generation",
+    module: "coordination",
+    description:
+      "A guarded write compares only its held keys, so one with an unknown outcome can undo the holder's later writes.",
+    source: "the guard of Quorate 0.13",
+    engine: "any",
+    profile: "late requests",
+    patches: [
+      {
+        file: "src/client/session/fenced-write.ts",
+        text: "[...new Set(this.#holds.map(({ session }) => session.writes.generation))];",
+        replacement: "[];",
+      },
+    ],
+  },
 ];

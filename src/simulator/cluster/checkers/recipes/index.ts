@@ -10,7 +10,7 @@ import { exclusion } from "./exclusion.ts";
 import { fairness } from "./fairness.ts";
 import { fencedWrites } from "./fenced-writes.ts";
 import { fencingTokens } from "./fencing-tokens.ts";
-import { guardedWrites } from "./guarded-writes.ts";
+import { guardedOrder, guardedWrites } from "./guarded-writes.ts";
 import { highestRankLeads } from "./highest-rank-leads.ts";
 import { uniqueIds } from "./unique-ids.ts";
 
@@ -21,6 +21,7 @@ export const recipeCheckers: readonly RecipeChecker[] = [
   fencingTokens,
   fencedWrites,
   guardedWrites,
+  guardedOrder,
   exactlyOnce,
   uniqueIds,
   barriers,

@@ -9,7 +9,7 @@ import { exclusion } from "./exclusion.ts";
 import { fairness } from "./fairness.ts";
 import { fencedWrites } from "./fenced-writes.ts";
 import { fencingTokens } from "./fencing-tokens.ts";
-import { guardedWrites } from "./guarded-writes.ts";
+import { guardedOrder, guardedWrites } from "./guarded-writes.ts";
 import { highestRankLeads } from "./highest-rank-leads.ts";
 import { recipeCheckers } from "./index.ts";
 import { RecipeHistoryBuilder } from "./testing/history-builder.ts";
@@ -105,11 +105,21 @@ suite("recipe checkers", () => {
   test("detects a guarded write after the lock key was deleted", () => {
     const builder = new RecipeHistoryBuilder();
     const fence = builder.put(A);
-    builder.put("guarded/mutex m0", `${A} ${fence}`);
+    builder.put("guarded/mutex m0", `0 ${A} ${fence}`);
     assert.equal(check(guardedWrites, builder), "nothing");
     builder.delete(A);
-    builder.put("guarded/mutex m0", `${A} ${fence}`);
+    builder.put("guarded/mutex m0", `1 ${A} ${fence}`);
     assert.match(check(guardedWrites, builder), /which was deleted at revision 4/);
+  });
+
+  test("detects a guarded write that undoes a later one of the same holder", () => {
+    const builder = new RecipeHistoryBuilder();
+    const [first, second] = [builder.put(A), builder.put(B)];
+    builder.put("guarded/semaphore s0", `2 ${A} ${first}`);
+    builder.put("guarded/semaphore s0", `0 ${B} ${second}`);
+    assert.equal(check(guardedOrder, builder), "nothing");
+    builder.put("guarded/semaphore s0", `1 ${A} ${first}`);
+    assert.match(check(guardedOrder, builder), /^write 1 .* undid write 2/);
   });
 
   test("detects counter updates that are lost, duplicated, applied despite rejection, or out of order", () => {
