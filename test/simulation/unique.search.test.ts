@@ -7,6 +7,8 @@ test("unique keys have one holder and drop no task in a fixed batch of seeds", (
     "tasks: duplicate until started",
     "tasks: duplicate until finished",
     "tasks: unique key taken from a started task",
+    "tasks: holder of a unique key replaced",
+    "tasks: start waited for a former holder",
     "tasks: cancelled after failure",
   ]);
 });

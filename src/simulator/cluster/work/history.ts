@@ -107,6 +107,7 @@ export interface GroupCount {
 /** A submission with a unique key, and an ID that no other submission has. */
 export interface UniqueSubmission extends Pick<Submission, "id" | "invoked" | "returned" | "outcome"> {
   readonly until: "started" | "finished";
+  readonly onConflict: "keep" | "replace";
   /** The task that the call returned, if it reported a duplicate. */
   holder: string | null;
 }

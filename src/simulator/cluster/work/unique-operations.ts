@@ -1,4 +1,4 @@
-/** Workload operations for unique keys: clients compete for a few keys, whose holders run, fail, snooze or are removed. */
+/** Workload operations for unique keys: clients compete for a few keys, whose holders run, fail, snooze, or are replaced or removed. */
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { snooze } from "../../../client/context/snooze.ts";
 import type { TaskDefinition } from "../../../work/tasks/tasks.ts";
@@ -48,6 +48,8 @@ export const useUniqueKeys: Operation = async (ctx) => {
   } catch (error) {
     if (!hasCode(error, "TASK_UNKNOWN")) throw error;
   }
+  // The cancelled task may still be running.
+  await submit(ctx, "finished");
 };
 
 /** Each value of `until` has one key. */
@@ -55,9 +57,11 @@ async function submit(ctx: ClientContext, until: UniqueSubmission["until"]): Pro
   const { random, shared } = ctx;
   const { work } = shared;
   const id = `u${work.unique.length}-`;
+  const onConflict = until === "finished" && random.bernoulli(0.15) ? "replace" : "keep";
   const call: UniqueSubmission = {
     id,
     until,
+    onConflict,
     holder: null,
     invoked: work.timestamp(),
     returned: null,
@@ -68,7 +72,7 @@ async function submit(ctx: ClientContext, until: UniqueSubmission["until"]): Pro
   try {
     const handle = await definitionOf(ctx).submit(null, {
       id,
-      unique: { key: until, until },
+      unique: { key: until, until, onConflict },
       ...waits,
       ...ctx.callOptions(),
     });

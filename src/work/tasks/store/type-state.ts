@@ -15,7 +15,7 @@ import type { Layout } from "../../queue/store/layout.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { DeadlineLeases } from "./deadline-leases.ts";
 import type { WhenEnded } from "./options/when-ended.ts";
-import type { UniqueLookups } from "./unique-lookups.ts";
+import type { StartReads, UniqueLookups } from "./unique-lookups.ts";
 
 /** How far the comparison of one set of options with the workers' has got (`producer-check.ts`). */
 export interface ProducerCheckState {
@@ -50,6 +50,7 @@ export class TaskTypeState {
   /** The submissions with a unique key in flight. Another with that key waits for its end, instead of conflicting. */
   readonly uniqueWrites: Map<string, Promise<unknown>> = new Map();
   uniqueLookups: UniqueLookups | undefined;
+  uniqueStartReads: StartReads | undefined;
   /** The option of the latest handle that has it. */
   whenEnded: WhenEnded | undefined;
   /** The submissions with `debounce.collect` in flight, by marker (`../admin/changes/collected-submit.ts`). */

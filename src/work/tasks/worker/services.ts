@@ -5,7 +5,7 @@
 
 import { taskFailed } from "../format/errors.ts";
 import { ENDINGS } from "../format/task/ending-notice.ts";
-import { startLabelSweeping } from "../legacy/label-sweeper.ts";
+import { startDailySweeping } from "../legacy/daily-sweeper.ts";
 import { KeyLimiter } from "../limits/key-limiter.ts";
 import { KeyedPromoter } from "../limits/keyed-promoter.ts";
 import { PausedKeys } from "../limits/paused-keys.ts";
@@ -69,7 +69,7 @@ function servicesOf(parts: TaskWorkerParts, host: ServiceHost, watch: ControlWat
   return [
     new DependencyResolver(typeContext, fleet, (id, reason) => reportFailedDependent(parts, host, id, reason)),
     startSweeping(typeContext, fleet),
-    startLabelSweeping(typeContext, fleet),
+    startDailySweeping(typeContext, fleet),
     host.resumer,
     new GroupWaits(typeContext, fleet),
     groupSweeper,

@@ -350,8 +350,23 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/format/unique-marker.ts",
-        text: "[comparison(key, { value }), ...conditions]",
-        replacement: "[...conditions]",
+        text: "[comparison(key, { value: encodeMarker(id, messageId, unique) })]",
+        replacement: "[]",
+      },
+    ],
+  },
+  {
+    name: "unique-ignores-former-holder",
+    module: "work",
+    description: "A task starts although the cancelled task that held its unique key has not ended.",
+    source: "docs/internals/work.md, unique keys",
+    engine: "any",
+    profile: "unique keys",
+    patches: [
+      {
+        file: "src/work/tasks/admin/changes/unique-start.ts",
+        text: "return formerHolder(former.id, former.hasSteps);",
+        replacement: 'return "run";',
       },
     ],
   },

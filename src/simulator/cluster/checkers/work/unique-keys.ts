@@ -1,6 +1,7 @@
 /**
  * Checks that a unique key never has two holders, that a submission is dropped only for a task that held its key during
- * the call, and that no marker outlasts its task. Holders are derived from records, claims and runs, not from the markers.
+ * the call, that a task starts after the key's former holders have ended, and that no marker or entry outlasts its task.
+ * Holders are derived from records, claims and runs, not from the markers.
  */
 import { TaskKeys } from "../../../../work/tasks/format/task/keys.ts";
 import type { Coverage } from "../../coverage.ts";
@@ -11,14 +12,17 @@ import { violation } from "../describe.ts";
 import { purgedTasks, taskHistories } from "./task-records.ts";
 
 const PREFIX = `task/${UNIQUE_TYPE}//`;
+const KEYS = new TaskKeys(PREFIX);
 
 type Commit = KeyLifetime["created"];
 
-interface UniqueTask extends Pick<UniqueSubmission, "id" | "until"> {
+interface UniqueTask extends Pick<UniqueSubmission, "id" | "until" | "onConflict"> {
   readonly created: Commit;
   readonly claimed: Commit | undefined;
   /** Its ending, or the earlier request to cancel it. These tasks have no cleanups. */
   readonly ended: Commit | undefined;
+  /** Its ending or removal. */
+  readonly finished: Commit | undefined;
 }
 
 export function checkUniqueKeys(
@@ -27,11 +31,15 @@ export function checkUniqueKeys(
   coverage: Coverage,
 ): Violation | null {
   const tasks = tasksOf(calls, reference);
-  for (const [at, { id, until, created }] of tasks.entries()) {
+  for (const [at, { id, until, onConflict, created }] of tasks.entries()) {
     const before = tasks.slice(0, at).findLast((other) => other.until === until);
     const precedes = (commit: Commit | undefined): boolean =>
       commit !== undefined && commit.revision < created.revision;
     if (before === undefined || precedes(before.ended)) continue;
+    if (onConflict === "replace" && before.ended?.revision === created.revision) {
+      coverage.hit("tasks: holder of a unique key replaced");
+      continue;
+    }
     if (until === "finished" || !precedes(before.claimed))
       return violation(
         "a unique key has one holder",
@@ -46,8 +54,23 @@ export function checkUniqueKeys(
   }
   for (const { key, last, deleted } of lifetimesUnder(reference, `${PREFIX}unique/`)) {
     const { id } = JSON.parse(last) as { readonly id: string };
-    if (deleted?.revision !== tasks.find((task) => task.id === id)?.ended?.revision)
+    const task = tasks.find((each) => each.id === id);
+    if (deleted?.revision !== (key.startsWith(KEYS.allFormerHolders) ? task?.finished : task?.ended)?.revision)
       return violation("an ending frees its unique key", `${key} was not deleted together with the end of ${id}`);
+  }
+  return checkStarts(tasks, runs, coverage);
+}
+
+function checkStarts(tasks: readonly UniqueTask[], runs: readonly TaskRun[], coverage: Coverage): Violation | null {
+  const holders = tasks.filter(({ until }) => until === "finished");
+  for (const [at, { id, created, claimed }] of holders.entries()) {
+    const run = runs.find((each) => each.type === UNIQUE_TYPE && each.id === id);
+    if (run === undefined) continue;
+    for (const { id: former, finished } of holders.slice(0, at)) {
+      if (finished === undefined || finished.timestamp.order > run.began.order)
+        return violation("a unique task waits for former holders", `${id} began before ${former} had ended`);
+      if (finished.revision > (claimed ?? created).revision) coverage.hit("tasks: start waited for a former holder");
+    }
   }
   return null;
 }
@@ -56,14 +79,14 @@ export function checkUniqueKeys(
 function tasksOf(calls: readonly UniqueSubmission[], reference: ReferenceHistory): readonly UniqueTask[] {
   const [histories, purged] = [taskHistories(reference), purgedTasks(reference)];
   const claims = lifetimesUnder(reference, `${PREFIX}c/`);
-  const requests = lifetimesUnder(reference, `${new TaskKeys(PREFIX).signals}z/`);
-  const tasks = calls.flatMap(({ id, until }) => {
-    const [created, finished] = histories.get(`${UNIQUE_TYPE} ${id}`)?.records ?? [];
+  const requests = lifetimesUnder(reference, `${KEYS.signals}z/`);
+  const tasks = calls.flatMap(({ id, until, onConflict }) => {
+    const [created, outcome] = histories.get(`${UNIQUE_TYPE} ${id}`)?.records ?? [];
     if (created === undefined) return [];
     const claimed = claims.find(({ key }) => key.endsWith(`/${created.token}`))?.created;
     const cancelled = requests.find(({ first }) => first === created.token)?.created;
-    const ended = cancelled ?? finished ?? purged.find((task) => task.id === id)?.deleted;
-    return [{ id, until, created, claimed, ended }];
+    const finished = outcome ?? purged.find((task) => task.id === id)?.deleted;
+    return [{ id, until, onConflict, created, claimed, ended: cancelled ?? finished, finished }];
   });
   return tasks.sort((a, b) => a.created.revision - b.created.revision);
 }
