@@ -233,49 +233,91 @@ test("a deploy that keeps the replay from reaching the step does not repeat it",
   assert.deepEqual(await cancel(), [STEP]);
 });
 
-/** One registration covers all rounds. The last round stops after `create`, unless it `destroys`. */
+/** The last round stops after `create`, unless it `destroys`. Only the first registers the cleanup, unless each `registers`. */
 function previews({
   create = (task, _type) => task.step("create", ignore),
   destroys = false,
+  registers = false,
   comment = "comment",
 } = {}) {
   return async (task, refund, childType) => {
-    task.onCancel("refund", refund);
     for (const round of [1, 2]) {
+      if (round === 1 || registers) task.onCancel("refund", refund);
       await create(task, childType);
-      await task.step(comment, round === 1 ? broken : ignore).catch(ignore);
-      if (round === 1 || destroys) await task.step("refund", refund);
+      if (round === 2 && !destroys) return;
+      await task.step(comment, broken).catch(ignore);
+      await task.step("refund", refund);
     }
   };
 }
 
-for (const [when, options, expected] of [
-  ["runs with its step's key if the loop has repeated its first step", {}, [STEP, STEP]],
+/** Calls `action` before the charge and after the refund. */
+const around = (action) => async (task, refund) => {
+  task.onCancel("refund", refund);
+  await action(task);
+  await task.step("charge", ignore);
+  await task.step("ship", broken).catch(() => task.step("refund", refund));
+  await action(task);
+};
+
+const repetitionsIn = (warnings) =>
+  warnings.map((each) => /^QUORATE_CLEANUP_SKIPPED .* the (\w+ "[^"]+") \(occurrence 2\)/.exec(each)?.[1] ?? each);
+
+for (const [program, body, expected, repetitions] of [
+  ["an order that sets its status twice", around((task) => task.step("status", ignore)), [STEP], ['step "status"']],
+  ["an order that publishes its status twice", around((task) => task.publish("status", 1)), [STEP], []],
+  ["an order that appends to its log twice", around((task) => task.append("log", 1)), [STEP], []],
+  ["an order that sleeps twice", around((task) => task.sleep("pause", 10)), [STEP], []],
+  ["a loop that has repeated a step", previews(), [STEP], ['step "create"']],
   [
-    "runs if the loop has repeated its first child",
-    { create: (task, type) => task.spawn("create", type, null) },
-    [STEP, STEP],
+    "a loop that has repeated a child",
+    previews({ create: (task, type) => task.spawn("create", type, null) }),
+    [STEP],
+    ['call "create"'],
   ],
-  ["is skipped if the repeated work has been undone too", { destroys: true }, [STEP, "refund:2"]],
+  ["a loop that has undone each round", previews({ destroys: true }), [STEP, "refund:2"], []],
+  ["a loop that registers it in each round", previews({ registers: true }), [STEP, CLEANUP], []],
 ] as const) {
-  test(`a cleanup ${when}`, async () => {
-    const { cancel } = await begin(previews(options));
-    assert.deepEqual(await cancel(), expected);
+  test(`a step uses up one cleanup of ${program}`, async () => {
+    const { cancel, warnings } = await begin(body);
+    assert.deepEqual([await cancel(), repetitionsIn(warnings())], [expected, repetitions]);
   });
 }
 
-test("children that only follow the step repeat no work", async () => {
-  const { cancel } = await begin(async (task, refund, childType) => {
+test("children that only follow the step cause no warning", async () => {
+  const { cancel, warnings } = await begin(async (task, refund, childType) => {
     await order()(task, refund);
     for (const _ of [1, 2]) await task.spawn("voucher", childType, null);
   });
-  assert.deepEqual(await cancel(), [STEP]);
+  assert.deepEqual([await cancel(), warnings()], [[STEP], []]);
 });
 
-test("a cleanup runs if a deploy keeps the replay from reaching the repeated work", async () => {
-  const { crash, cancel } = await begin(previews());
+test("the warning of a skipped cleanup names each task", async () => {
+  const { q, name, run, settle, task, warnings } = await begin(previews());
+  const tasks = [task, await run(q.tasks.type(name).submit(null))];
+  await settle();
+  for (const each of tasks) {
+    await run(each.cancel());
+    await assert.rejects(run(each.result()), { code: "TASK_CANCELLED" });
+  }
+  assert.deepEqual(
+    warnings().map((each) => /of the task (\S+)/.exec(each)[1]),
+    tasks.map(({ id }) => id),
+  );
+});
+
+test("a cancellation warns of repeated work that a deploy keeps the replay from reaching", async () => {
+  const { crash, cancel, warnings } = await begin(previews());
   crash(previews({ comment: "renamed" }));
-  assert.deepEqual(await cancel(), [STEP, STEP]);
+  assert.deepEqual([await cancel(), repetitionsIn(warnings())], [[STEP], ['step "create"']]);
+});
+
+test("a cancellation warns of repeated work of which a crash has left no record", async () => {
+  const creations = [ignore, never];
+  const body = previews({ create: (task) => task.step("create", creations.shift() ?? ignore) });
+  const { crash, cancel, warnings } = await begin(body, [], { steps: { recordStart: false } });
+  crash();
+  assert.deepEqual([await cancel(), repetitionsIn(warnings())], [[STEP], ['step "create"']]);
 });
 
 test("a step that succeeds while the cancellation waits for it is not repeated", async () => {

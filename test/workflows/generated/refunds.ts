@@ -37,8 +37,12 @@ export function withRefunds(seed: number, draw: (seed: number) => Program = prog
   const before = sometimes(step("notify"));
   const refund = step("refund", { ...failing(), attempts: 3, backoffMs: 150, heedsSignal: random.bernoulli(0.5) });
   const recovery = [...before, refund, ...sometimes(step("apologize", { fails: 1, attempts: 2, backoffMs: 200 }))];
+  // A name that recurs after the refund must not renew the cleanup.
+  const hasStatus = seed % 3 === 0;
+  if (hasStatus) recovery.splice(before.length + 1, 0, step("status"));
   const body: Instruction[] = [
     cleanup,
+    ...(hasStatus ? [step("status")] : []),
     charge,
     { kind: "try", label: ++label, body: [ship], recovery, rethrows: random.bernoulli(0.5) },
   ];
