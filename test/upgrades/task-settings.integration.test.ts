@@ -1,7 +1,8 @@
-/** Workers compare their stored settings, so this version stores the text that the latest release stores for the same behaviour. */
+/** Workers compare their stored settings, so this version stores the values that the latest release stores for the same behaviour. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
+import * as typeSettings from "../../src/work/tasks/store/options/type-settings.ts";
 import { checkOut, LATEST, missingHistory } from "./releases.ts";
 
 const OPTIONS = [
@@ -32,6 +33,13 @@ async function settingsOf(root) {
 
 test(`workers store the same settings as ${LATEST}`, { skip: missingHistory(LATEST) }, async () => {
   const released = await settingsOf(checkOut(LATEST, ["src", "package.json"]));
-  assert.match(released[0], /"onChangedPath":"hold"/);
-  assert.deepEqual(await settingsOf(new URL("../..", import.meta.url).pathname), released);
+  const current = await settingsOf(new URL("../..", import.meta.url).pathname);
+  const old = await import(
+    pathToFileURL(`${checkOut(LATEST, ["src"])}/src/work/tasks/store/options/type-settings.ts`).href
+  );
+  assert.equal(new Set(current).size, 7);
+  for (const { decodeSettings, differingOptions } of [old, typeSettings]) {
+    for (const [at, text] of released.entries())
+      assert.deepEqual(differingOptions(decodeSettings(text), decodeSettings(current[at])), []);
+  }
 });

@@ -113,14 +113,7 @@ async function writesOf(root, scenario) {
   const wait = () => new Promise((resolve) => store.clock.after(5_000, resolve));
   const type = (handler, options) => q.tasks.define("job", handler, options);
   await world.runUntil(scenario({ type, wait, q, library }).then(wait));
-  const hasCalls = [...revisions.values()].flat().some((write) => write.includes(":call:"));
-  const mask = (write) => masked(hasCalls ? withoutIsOnly(write) : write);
-  return [...revisions.values()].map((writes) => writes.map(mask).sort((a, b) => a.localeCompare(b)));
-}
-
-/** 0.12 does not store this field of a call, which counts in the size of the step and of its archive. */
-function withoutIsOnly(write) {
-  return write.replace(',"isOnly":true', "").replace(/(\/archive\/\w+\/|:call:\w+:1 |"stepBytes":)\d+/g, "$1<size>");
+  return [...revisions.values()].map((writes) => writes.map(masked).sort((a, b) => a.localeCompare(b)));
 }
 
 /** Masks IDs, times and what follows the session in a worker's ID, and shortens long values. */
@@ -128,10 +121,9 @@ function masked(write) {
   return write
     .replace(/[\da-f]{14}[\da-z]{13}/g, "<ID>")
     .replace(/\b[\da-f]{12}\//g, "<time>/")
-    .replace(/( leased [\da-f]+\.\d+)\.s\w+$/, "$1") // 0.12 has no hash of the settings there.
+    .replace(/( leased [\da-f]+\.\d+)\.s\w+$/, "$1") // The hash of the settings.
     .replace(/( leased [\da-f]{16})\.\d+$/, "$1.<number>")
     .replace(/\b\d{12,13}\b/g, "0")
-    .replace(',"hasErrorSpace":true', "") // 0.12 does not store it.
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
 }
 

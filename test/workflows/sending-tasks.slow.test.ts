@@ -116,7 +116,7 @@ test("a wait for a message's task names the type whose worker is missing", async
   await run(orders.submit({}, { id: "o" }));
   const result = (await send("o", 1)).result();
   await world.advance(2 * MINUTE);
-  assert.match(warnings().join("\n"), /start a worker of task type "order", of release 0\.11 or later/);
+  assert.match(warnings().join("\n"), /nothing delivers the messages of tx\.send: start a worker of task type "order"/);
   startWorker();
   assert.deepEqual(await run(result), { duplicate: false });
 });

@@ -50,7 +50,7 @@ import { FrozenKeyspace, type KeyspaceImage } from "./snapshot-writer.ts";
 import { applyDeleteRange, applyPut, applyTxn, executeReadOnly, hasPuts, type State } from "./txn.ts";
 
 export type { KeyspaceHash, KeyspaceImage } from "./snapshot-writer.ts";
-export { isReadOnly, isSerializable } from "./txn.ts";
+export { isReadOnly } from "./txn.ts";
 
 /** The result of applying a command. `revision` is the store's revision after the command. */
 export type CommandResult =

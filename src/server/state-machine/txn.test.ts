@@ -14,7 +14,7 @@ import {
   rangeOp,
   txnOp,
 } from "./testing/driver.ts";
-import { hasPuts, isReadOnly, isSerializable, MAX_KEYS_READ } from "./txn.ts";
+import { hasPuts, isReadOnly, MAX_KEYS_READ } from "./txn.ts";
 
 function holds(driver: Driver, compare: Partial<Compare>): boolean {
   return driver.txn({ compare: [{ ...DEFAULT_COMPARE, ...compare }] }).succeeded;
@@ -257,14 +257,12 @@ test("a transaction can put and then delete a key; both events carry the value f
   assert.deepEqual([driver.keyspace.historyBytes, driver.keyspace.liveBytes, driver.keyspace.keyCount], [0, 0, 0]);
 });
 
-test("isReadOnly(), isSerializable() and hasPuts() classify transactions, and readTxn() rejects writes", () => {
+test("isReadOnly() and hasPuts() classify transactions, and readTxn() rejects writes", () => {
   const read = rangeOp({ serializable: true });
   assert.equal(isReadOnly(EMPTY_TXN), true);
   assert.equal(isReadOnly({ ...EMPTY_TXN, success: [read], failure: [read] }), true);
   assert.equal(isReadOnly({ ...EMPTY_TXN, failure: [deleteOp({})] }), false);
   assert.equal(isReadOnly({ ...EMPTY_TXN, success: [txnOp({ success: [read] })] }), false);
-  assert.equal(isSerializable({ ...EMPTY_TXN, success: [read] }), true);
-  assert.equal(isSerializable({ ...EMPTY_TXN, success: [read, rangeOp({})] }), false);
   assert.equal(hasPuts({ ...EMPTY_TXN, failure: [txnOp({ failure: [putOp({})] })] }), true);
   assert.equal(hasPuts({ ...EMPTY_TXN, success: [deleteOp({}), txnOp({})] }), false);
   const driver = new Driver();

@@ -75,11 +75,6 @@ function isRange(op: RequestOp): boolean {
   return op.type === "range";
 }
 
-/** Returns true if a transaction has only serializable ranges, and so can be served from this member's local state. */
-export function isSerializable(request: TxnRequest): boolean {
-  return [...request.success, ...request.failure].every((op) => op.type === "range" && op.request.serializable);
-}
-
 /** Returns true if either branch of a transaction contains a put, at any depth. */
 export function hasPuts(request: TxnRequest): boolean {
   return request.success.some(mayPut) || request.failure.some(mayPut);

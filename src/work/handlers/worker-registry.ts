@@ -77,8 +77,6 @@ type Registration = Partial<Pick<WorkerInfo, "host" | "pid" | "concurrency" | "s
   readonly timeOrigin?: number;
   /** See `ProcessIdentity`. */
   readonly threadId?: number;
-  /** Whether it can run the members of a group, and their parents. */
-  readonly hasGroups?: true;
   /** A task worker's encoded settings. */
   readonly settings?: string | undefined;
   readonly unavailable?: StoredOutage | undefined;
@@ -97,7 +95,6 @@ export function encodeRegistration(store: Store, concurrency: number, changes?: 
       concurrency,
       startedAt,
       format: FORMAT_VERSION,
-      hasGroups: true,
       ...changes,
     } satisfies Registration),
   );
@@ -211,19 +208,8 @@ export async function holderOf(
 /** Keeps the fields that have the expected type, so that one damaged key does not hide the other workers. */
 export function decodeRegistration(kv: KeyValue | undefined): Registration {
   try {
-    const {
-      host,
-      pid,
-      concurrency,
-      startedAt,
-      format,
-      timeOrigin,
-      threadId,
-      paused,
-      hasGroups,
-      settings,
-      unavailable,
-    } = JSON.parse(textOf(kv?.value ?? "{}")) as Record<string, unknown>;
+    const { host, pid, concurrency, startedAt, format, timeOrigin, threadId, paused, settings, unavailable } =
+      JSON.parse(textOf(kv?.value ?? "{}")) as Record<string, unknown>;
     const numbers = Object.entries({ pid, concurrency, startedAt, format, timeOrigin, threadId }).filter(
       ([, value]) => typeof value === "number",
     );
@@ -232,7 +218,6 @@ export function decodeRegistration(kv: KeyValue | undefined): Registration {
       ...(typeof host === "string" && { host }),
       ...(typeof settings === "string" && { settings }),
       ...(paused === true && { paused }),
-      ...(hasGroups === true && { hasGroups }),
       ...decodeOutage(unavailable),
     };
   } catch {

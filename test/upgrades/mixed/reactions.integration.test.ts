@@ -19,7 +19,7 @@ function mixed(name, body) {
   });
 }
 
-mixed("its failure and its cancellation get one follower each, with a warning", async ({ q, old, sleep, warnings }) => {
+mixed("its failure and its cancellation get one follower each", async ({ q, old, sleep, warnings }) => {
   const followed: string[] = [];
   q.tasks.type("alert").work(({ id, state }) => void followed.push(`${id} ${state}`));
   const job = q.tasks.define("job", () => null, { whenEnded: { failed: "alert", cancelled: "alert" } });
@@ -33,7 +33,7 @@ mixed("its failure and its cancellation get one follower each, with a warning", 
   job.start();
   await sleep(120_000);
   assert.deepEqual(followed.sort(), ["a cancelled", "b failed"]);
-  assert.match(warnings.join("\n"), /does not know its whenEnded .* upgrade all clients to 0\.13/);
+  assert.match(warnings.join("\n"), /does not know its whenEnded .* give all workers the option/);
 });
 
 mixed("its workers run collected items, and no replaced task", async ({ q, old, sleep }) => {
@@ -46,23 +46,3 @@ mixed("its workers run collected items, and no replaced task", async ({ q, old, 
   await sleep(10_000);
   assert.deepEqual(runs, [[1, new Date(2)], "moved"]);
 });
-
-for (const isUpgraded of [false, true]) {
-  mixed(`a relayed replacement ${isUpgraded ? "is silent without" : "warns of"} its worker`, async (client) => {
-    const { q, old, sleep, warnings } = client;
-    const type = q.tasks.define("reminder", () => null);
-    type.start();
-    const other = old.tasks.type("reminder").work(() => null);
-    await sleep(1_000);
-    // What `tx.submit` writes on PostgreSQL.
-    const input = { value: "1", options: { unique, ...LATER } };
-    await q.tasks.type("reminder/tx.submit").submit(input, { key: "unique:booking" });
-    await q.kv.put("task/reminder//g/via-submit", "");
-    await sleep(5_000);
-    if (isUpgraded) await other.drain();
-    await sleep(60_000);
-    assert.equal(await type.count(), 1);
-    const pattern = /"reminder": a worker does not know of replacements by tx.submit .* upgrade it to 0\.13/;
-    assert.equal(warnings.filter((text) => pattern.test(text)).length, isUpgraded ? 0 : 1);
-  });
-}

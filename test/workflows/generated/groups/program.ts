@@ -68,13 +68,12 @@ export function groupProgramOf(seed: number): GroupProgram {
   };
 }
 
-/** Leaves out what release 0.12 lacks or gets wrong, so that its workers can take turns with current ones. */
+/** Adds deploys, in which workers of the latest release take turns with current ones. It gets time limits wrong. */
 export function forRelease({ limitMs: _, ...program }: GroupProgram): GroupProgram {
   const deploys = [100, 150].map((afterMs): Incident => ({ kind: "drain", afterMs, downMs: 0 }));
   return {
     ...program,
-    groups: program.groups.map(({ unreadable: _unreadable, ...group }) => group),
-    incidents: [...deploys, ...program.incidents.filter(({ kind }) => kind !== "swap")],
+    incidents: [...deploys, ...program.incidents],
   };
 }
 

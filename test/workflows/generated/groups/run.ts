@@ -72,7 +72,7 @@ export async function runGroupProgram(program: GroupProgram, seed: number, relea
       }
       const counts = [];
       for (const plan of program.groups) counts.push(await groupOf(plan).settled());
-      const results = release ? undefined : await task.step("results", () => Array.fromAsync(first.results()));
+      const results = await task.step("results", () => Array.fromAsync(first.results()));
       return { winner, counts, results };
     };
     const worker = client.q.tasks.define("import", handler, { attempts: 20 }).start().on("failed", ignore);
@@ -141,7 +141,7 @@ export async function runGroupProgram(program: GroupProgram, seed: number, relea
     if (!times.retried) assert.deepEqual(all[at], counts, "settled() has the final counts");
     if (at > 0 || (winner ?? "settled") === "settled") assert.equal(counts.cancelled, 0, "no other group is cancelled");
     if (at > 0) continue;
-    if (results) assert.ok(results.length >= all[0].done && results.every(({ result }) => rows.includes(result)));
+    assert.ok(results.length >= all[0].done && results.every(({ result }) => rows.includes(result)));
     if (winner === undefined || times.retried) continue;
     reached.add(`a race that ${winner} wins`);
     if (counts.cancelled > 0) reached.add("a cancelled group");

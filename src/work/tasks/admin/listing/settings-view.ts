@@ -2,7 +2,7 @@
 
 import type { CallOptions } from "../../../../client/connection/store.ts";
 import type { WorkerInfo } from "../../../handlers/worker-registry.ts";
-import { decodeSettings, differingOptions, FIXED_SETTINGS, type Settings } from "../../store/options/type-settings.ts";
+import { decodeSettings, differingOptions, type Settings } from "../../store/options/type-settings.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { readWorkerSettings } from "../../store/worker-settings.ts";
 
@@ -28,8 +28,7 @@ export async function viewSettings(typeContext: TaskTypeContext, call: CallOptio
     return own.length === 0 ? [] : [{ session, host, pid, settings: Object.fromEntries(own) }];
   });
   const problem = stored === null ? problemOf(typeContext) : null;
-  const shown = Object.entries(stored ?? {}).filter(([option]) => !(option in FIXED_SETTINGS));
-  return { settings: stored && Object.fromEntries(shown), problem, workerCount: workers.length, differingWorkers };
+  return { settings: stored, problem, workerCount: workers.length, differingWorkers };
 }
 
 function problemOf({ type, settings }: TaskTypeContext): string {

@@ -11,7 +11,6 @@ import { decodeRecord } from "../../format/task/format.ts";
 import { memberIdAt } from "../../format/task/group-format.ts";
 import type { TaskReference } from "../../format/task/record.ts";
 import { recipientTypeOf, submittingTypeOf } from "../../format/task/sending-task.ts";
-import { FIRST_RELAYING_RELEASE, FIRST_SENDING_RELEASE } from "../../legacy/releases.ts";
 import { readRecords } from "../../store/dependencies.ts";
 import { readOpenHistory } from "../../store/history.ts";
 import { readGroups, unfinishedOp } from "../../store/steps/groups.ts";
@@ -74,13 +73,11 @@ async function findCause(
     const problem = `a call waits for ${describeTask(awaited)}${task === awaited ? "" : `, which needs ${describeTask(task)}`}`;
     const cause = await unservedCause(typeContext, subject, problem, ctx);
     const recipient = recipientTypeOf(task.type);
-    if (cause?.code === "QUORATE_NO_WORKER" && recipient !== undefined && task.type === submittingTypeOf(recipient)) {
-      const remedy = `start a worker of task type ${JSON.stringify(recipient)}, of release ${FIRST_RELAYING_RELEASE} or later`;
-      return { ...cause, message: `${problem}, but nothing makes the submissions of tx.submit: ${remedy}` };
-    }
     if (cause?.code === "QUORATE_NO_WORKER" && recipient !== undefined) {
-      const remedy = `start a worker of task type ${JSON.stringify(recipient)}, of release ${FIRST_SENDING_RELEASE} or later`;
-      return { ...cause, message: `${problem}, but nothing delivers the messages of tx.send: ${remedy}` };
+      const isRelay = task.type === submittingTypeOf(recipient);
+      const duty = isRelay ? "makes the submissions of tx.submit" : "delivers the messages of tx.send";
+      const remedy = `start a worker of task type ${JSON.stringify(recipient)}`;
+      return { ...cause, message: `${problem}, but nothing ${duty}: ${remedy}` };
     }
     if (cause !== null) return cause;
     if (limit?.covers(task.type) === true && activeHandlers(limitWaits.get(limit)).size >= limit.concurrency) {

@@ -1,23 +1,23 @@
 /**
- * Writes the notices of `whenEnded` that are missing, because a process of 0.12 has ended the task, or one that did not know
- * of the option. Every release writes the history of a failed or cancelled task, and only a notice adds its `follower`.
+ * Writes the notices of `whenEnded` that are missing, because the process that ended the task did not know
+ * of the option. Every process writes the history of a failed or cancelled task, and only a notice adds its `follower`.
  *
  * Times decide which endings are due a follower. The cursor's revision only saves reads, and is not trusted once a restore
  * or a move has renumbered the keys.
  */
 
-import type { OperationContext } from "../../../client/context/operation-context.ts";
-import { readKeys } from "../../../client/kv/multi-read.ts";
-import { textOfPart } from "../../../client/kv/names.ts";
-import { comparison, prefixEnd, rangeRequest } from "../../../client/kv/requests.ts";
-import { logOf } from "../../../shared/arguments/warning.ts";
-import type { KeyValue } from "../../../shared/wire/kv.ts";
-import { batchesOf, commitEach } from "../../storage/bulk.ts";
-import { cursorOps, type EndingCursor, replaceHistoryOp } from "../format/notice-writes.ts";
-import { type Ending, followerIdOf, isFollower, noticeOp } from "../format/task/ending-notice.ts";
-import { decodeRecord, knownHistory } from "../format/task/format.ts";
-import type { History } from "../format/task/record.ts";
-import type { TaskTypeContext } from "../store/type-context.ts";
+import type { OperationContext } from "../../../../client/context/operation-context.ts";
+import { readKeys } from "../../../../client/kv/multi-read.ts";
+import { textOfPart } from "../../../../client/kv/names.ts";
+import { comparison, prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
+import type { KeyValue } from "../../../../shared/wire/kv.ts";
+import { batchesOf, commitEach } from "../../../storage/bulk.ts";
+import { cursorOps, type EndingCursor, replaceHistoryOp } from "../../format/notice-writes.ts";
+import { type Ending, followerIdOf, isFollower, noticeOp } from "../../format/task/ending-notice.ts";
+import { decodeRecord, knownHistory } from "../../format/task/format.ts";
+import type { History } from "../../format/task/record.ts";
+import type { TaskTypeContext } from "../../store/type-context.ts";
 
 const KEYS_PER_READ = 8_192;
 const HISTORIES_PER_READ = 32;
@@ -105,8 +105,7 @@ async function repair(
     if (!isWritten) continue;
     const subject = `task ${JSON.stringify(type)}: a process that does not know its whenEnded has ended a task`;
     const risk = "Its follower comes late, and none comes for such a task that is retried or removed at once";
-    const remedy =
-      "upgrade all clients to 0.13, give all workers the option, and let clients read the type's whole prefix";
+    const remedy = "give all workers the option, and let clients read the type's whole prefix";
     logOf(store.clock).warnOnce(`${subject}. ${risk}; ${remedy}`, "QUORATE_WHEN_ENDED", subject, {
       taskType: type,
       taskId: id,
