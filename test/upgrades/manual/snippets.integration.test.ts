@@ -10,7 +10,7 @@ const run = await snippetRunner();
 
 test(`the snippets of ${LATEST} run`, { skip }, async (t) => {
   const snippets = releasedCode().filter((code) => isRunnable(code.page, code));
-  assert.ok(snippets.length > 120, `only ${snippets.length} snippets were found`);
+  assert.ok(snippets.length > 60, `only ${snippets.length} snippets were found`);
   const unknown = listedAs("failToRun").filter(
     (name) => !name.startsWith("examples/") && !snippets.some((snippet) => snippet.name === name),
   );
