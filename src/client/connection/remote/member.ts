@@ -85,6 +85,15 @@ export class Member {
     return this.#probe?.isUnresponsive === true;
   }
 
+  get isResponsive(): boolean {
+    return this.connected !== null && !this.isUnresponsive;
+  }
+
+  /** True if the last attempt to use the member has failed. Unlike `isSuspected`, it does not end with time. */
+  get hasFailed(): boolean {
+    return this.connected === null ? this.error !== null : this.isUnresponsive || this.#suspectReason !== null;
+  }
+
   /** Starts probing the connection once the store knows another member. */
   startProbing(): void {
     this.#probe?.start();

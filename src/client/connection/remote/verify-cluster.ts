@@ -21,6 +21,8 @@ const STRAGGLER_MS = 50;
 
 export interface ClusterVerifierOptions {
   readonly diallers: readonly Dialler[];
+  /** Returns the addresses that `followMembers` has learned, where the store's cluster may still exist. */
+  readonly learned: () => readonly Dialler[];
   readonly identity: ClusterIdentity;
   readonly credentials: Credentials;
   readonly clock: Clock;
@@ -122,10 +124,10 @@ export class ClusterVerifier {
 
   /** @throws QuorateError CLUSTER_MISMATCH unless the candidate's cluster has replaced the store's cluster */
   async #assertReplacement(candidate: MemberReport): Promise<void> {
-    const { diallers, identity } = this.#options;
+    const { diallers, learned, identity } = this.#options;
     const refusal = this.#foreignClusters.get(candidate.clusterId);
     if (refusal !== undefined) throw refusal;
-    const reports = await survey(diallers, candidate, this.#surveyOptions(this.#closing.signal));
+    const reports = await survey([...diallers, ...learned()], candidate, this.#surveyOptions(this.#closing.signal));
     const others = reports.filter(({ clusterId }) => clusterId !== candidate.clusterId);
     const working = others.filter(({ hasLeader }) => hasLeader);
     // Members without a leader may be holding an election. They are treated as remnants of the old cluster only if they
