@@ -13,7 +13,7 @@ import {
   parseSettings,
   shortestWindowMs,
   warnOtherSettings,
-} from "../../client/coordination/rate-limit-conflict.ts";
+} from "../../client/coordination/rate-limit/conflict.ts";
 import type { RateLimiterOptions } from "../../client/coordination/rate-limiter.ts";
 import type { CounterDriver, RateLimiterDriver } from "../../client/drivers/driver.ts";
 import { isTransient } from "../../client/drivers/policy/failure-policy.ts";
@@ -23,7 +23,8 @@ import { nodeRandom } from "../../shared/node/random.ts";
 import type { Reply, Script } from "./connection/connection.ts";
 import type { Context } from "./context.ts";
 import { keyOf } from "./keys.ts";
-import { ADD, ADMIT, READ_COUNTER, RECORD_MS, SET } from "./scripts/counter.ts";
+import { ADD, READ_COUNTER, RECORD_MS, SET } from "./scripts/counter.ts";
+import { ADMIT, PAUSE, RATE_STATUS } from "./scripts/rate-limiter.ts";
 
 /** The counters and rate limiters of one client. */
 export class Counters {
@@ -54,12 +55,21 @@ export class Counters {
     const own = { limit, windowMs: Math.min(Math.ceil(windowMs), Number.MAX_SAFE_INTEGER) };
     const args = [own.limit, own.windowMs, shortestWindowMs(own), longestWaitMs(own)].map(String);
     return {
-      take: async (ctx) => {
-        const reply = await this.#update(description, ADMIT, key, args, ctx);
+      take: async (cost, ctx) => {
+        const reply = await this.#update(description, ADMIT, key, [...args, String(cost)], ctx);
         const [result, settings] = typeof reply === "object" && reply?.length === 2 ? reply : [reply];
         const opened = parseSettings(String(settings));
         if (opened !== null) warnOtherSettings(this.#context.clock, description, opened, own);
         return Number(numberOf(result, description)) || null;
+      },
+      status: async () => {
+        const reply = await this.#context.connection.run(RATE_STATUS, [key], ["", "0", ...args, "0"]);
+        const fields = typeof reply === "object" && reply?.length === 3 ? reply : [reply];
+        const [remaining = 0, resetMs = 0, paused] = fields.map((field) => Number(numberOf(field, description)));
+        return { remaining, resetMs, paused: paused === 1 };
+      },
+      pause: async (durationMs, ctx) => {
+        numberOf(await this.#update(description, PAUSE, key, [...args, String(durationMs)], ctx), description);
       },
     };
   }

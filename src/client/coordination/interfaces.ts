@@ -111,15 +111,39 @@ export interface DistributedCounter {
   set(value: bigint | number, options?: CallOptions): Promise<bigint>;
 }
 
+/** Options for a rate limiter's `tryAcquire` and `acquire`. */
+export interface RateAcquireOptions extends CallOptions {
+  /** How much of `limit` the call uses, such as its number of tokens: a whole number from 1 to `limit`. Default 1. */
+  readonly cost?: number;
+}
+
+/** What a rate limiter can still admit. Other callers may change it at any time. */
+export interface RateLimiterStatus {
+  /** The cost that still fits in the window: `limit` if none is open, and 0 during a pause. */
+  readonly remaining: number;
+  /**
+   * The time in ms until the window or pause ends that bounds `remaining`, or 0 if there is none. It is accurate to
+   * about a second, and on Redis to a millisecond.
+   */
+  readonly resetMs: number;
+  readonly paused: boolean;
+}
+
 /** A fixed-window rate limiter on any backend. */
 export interface DistributedRateLimiter {
   readonly name: string;
-  /** Maximum number of acquisitions per window. */
+  /** The most that a window admits: the number of calls, or the sum of their costs. */
   readonly limit: number;
-  /** Takes a slot in the current window without waiting. Returns false if the limit is reached. */
-  tryAcquire(options?: CallOptions): Promise<boolean>;
-  /** Waits for a slot. Waiters are not served in order. */
+  /** Counts the call without waiting. Returns false if its cost does not fit in the window, or during a pause. */
+  tryAcquire(options?: RateAcquireOptions): Promise<boolean>;
+  /** Waits until the call is counted. Waiters are not served in order. */
   acquire(options?: CallOptions): Promise<void>;
+  /** Returns what remains of the limit, and for how long. It counts nothing. */
+  status(options?: CallOptions): Promise<RateLimiterStatus>;
+  /** Admits no call of any client for `durationMs`, up to 365 days. Of several pauses, the one that ends last decides. */
+  pause(durationMs: number, options?: CallOptions): Promise<void>;
+  /** Ends all pauses. The window keeps its count. */
+  resume(options?: CallOptions): Promise<void>;
 }
 
 /** The election options that every backend supports. */

@@ -10,7 +10,7 @@
 import type { QuorateError } from "../../errors.ts";
 import type { ProgressMonitor } from "../connection/progress-monitor.ts";
 import type { OperationContext } from "../context/operation-context.ts";
-import type { Capabilities, ElectedLeader } from "../coordination/interfaces.ts";
+import type { Capabilities, ElectedLeader, RateLimiterStatus } from "../coordination/interfaces.ts";
 import type { RateLimiterOptions } from "../coordination/rate-limiter.ts";
 import type { Lease, LeaseTerms } from "./lease.ts";
 
@@ -125,10 +125,13 @@ export interface CounterDriver {
 
 export interface RateLimiterDriver {
   /**
-   * Takes a slot and returns null. If the window is full, returns the time until it ends, in ms. Retried like a
-   * counter's writes.
+   * Counts `cost` and returns null. If it does not fit, returns the time to wait before the next attempt, in ms.
+   * Retried like a counter's writes.
    */
-  take(ctx: OperationContext): Promise<number | null>;
+  take(cost: number, ctx: OperationContext): Promise<number | null>;
+  status(ctx: OperationContext): Promise<RateLimiterStatus>;
+  /** Extends the pause to at least `durationMs` from now. 0 ends it. */
+  pause(durationMs: number, ctx: OperationContext): Promise<void>;
 }
 
 /** A connected backend. Its factory methods receive validated names, do no I/O, and may throw `INVALID_ARGUMENT`. */

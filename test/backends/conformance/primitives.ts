@@ -204,6 +204,45 @@ function counters(suite: SuiteContext): void {
     await assert.rejects(suite.a.rateLimiter(name, options).acquire({ timeoutMs: 0 }), { code: "TIMEOUT" });
   });
 
+  suite.test("rateLimiter", "counts costs, and reports what remains", async (name) => {
+    const options = { limit: 100, windowMs: 600_000 };
+    const [a, b] = [suite.a.rateLimiter(name, options), suite.b.rateLimiter(name, options)];
+    assert.deepEqual(await a.status(LIMIT), { remaining: 100, resetMs: 0, paused: false });
+    assert.equal(await a.tryAcquire({ ...LIMIT, cost: 60 }), true);
+    assert.equal(await b.tryAcquire({ ...LIMIT, cost: 41 }), false);
+    const { remaining, resetMs } = await b.status(LIMIT);
+    assert.ok(remaining === 40 && resetMs > 300_000 && resetMs <= 600_001, `${remaining} for ${resetMs} ms`);
+    assert.deepEqual([await b.tryAcquire({ ...LIMIT, cost: 40 }), await a.tryAcquire(LIMIT)], [true, false]);
+    await assert.rejects(a.tryAcquire({ cost: 101 }), { code: "INVALID_ARGUMENT" });
+  });
+
+  suite.test("rateLimiter", "serves waiters with a cost, or refuses them with the cause", async (name) => {
+    const limiter = suite.a.rateLimiter(name, { limit: 3, windowMs: 1_000 });
+    const options = { ...LIMIT, cost: 2 };
+    if (suite.a.capabilities.backend === "redis")
+      await assert.rejects(limiter.acquire(options), /cannot order waiters/);
+    else await assert.doesNotReject(Promise.all([limiter.acquire(options), limiter.acquire(options)]));
+  });
+
+  suite.test("rateLimiter", "the longest pause holds all clients until resume(), and keeps the count", async (name) => {
+    const options = { limit: 3, windowMs: 600_000 };
+    const [a, b] = [suite.a.rateLimiter(name, options), suite.b.rateLimiter(name, options)];
+    for (const left of [2, 1]) {
+      await a.pause(3_600_000, LIMIT);
+      await b.pause(1, LIMIT);
+      const waiting = b.acquire(LIMIT);
+      assert.equal(await b.tryAcquire(LIMIT), false);
+      const { remaining, resetMs, paused } = await b.status(LIMIT);
+      assert.ok(remaining === 0 && paused && resetMs > 3_000_000, `${remaining} for ${resetMs} ms`);
+      await a.resume(LIMIT);
+      await waiting;
+      assert.equal((await a.status(LIMIT)).remaining, left);
+    }
+    await a.pause(200, LIMIT);
+    await b.acquire(LIMIT);
+    assert.equal(await a.tryAcquire(LIMIT), false);
+  });
+
   suite.test("rateLimiter", "the limit can change while a window is open", async (name) => {
     const take = (limit: number) => suite.a.rateLimiter(name, { limit, windowMs: 600_000 }).tryAcquire(LIMIT);
     assert.deepEqual([await take(1), await take(1), await take(2), await take(2)], [true, false, true, false]);

@@ -65,6 +65,22 @@ function exclusion(suite: SuiteContext, connectOld: () => Promise<Client>): void
     });
   }
 
+  suite.test("rateLimiter", "the released version counts costs and obeys a pause", async (name) => {
+    await using old = await connectOld();
+    const options = { limit: 10, windowMs: 600_000 };
+    const [released, current] = [old.rateLimiter(name, options), suite.a.rateLimiter(name, options)];
+    for (let round = 0; round < 2; round++) {
+      await current.pause(3_600_000, LIMIT);
+      assert.equal(await released.tryAcquire(LIMIT), false);
+      await current.resume(LIMIT);
+      assert.deepEqual(
+        [await released.tryAcquire(LIMIT), await current.tryAcquire({ ...LIMIT, cost: 4 })],
+        [true, true],
+      );
+    }
+    assert.equal(await released.tryAcquire(LIMIT), false);
+  });
+
   suite.test("rateLimiter", "both versions count in a window that either has opened", async (name) => {
     await using old = await connectOld();
     for (const [index, [first, second]] of [

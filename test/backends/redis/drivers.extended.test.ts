@@ -8,8 +8,9 @@ import type { Script } from "../../../src/backends/redis/connection/connection.t
 import { openConnection } from "../../../src/backends/redis/connection/open.ts";
 import { connect, type RedisClient } from "../../../src/backends/redis/index.ts";
 import { lockKeys } from "../../../src/backends/redis/keys.ts";
-import { ADD, ADMIT } from "../../../src/backends/redis/scripts/counter.ts";
+import { ADD } from "../../../src/backends/redis/scripts/counter.ts";
 import { ACQUIRE_LOCK, RELEASE_LOCK, RENEW_LOCK } from "../../../src/backends/redis/scripts/lock.ts";
+import { ADMIT } from "../../../src/backends/redis/scripts/rate-limiter.ts";
 import {
   ACQUIRE_PERMITS,
   PROCLAIM,
@@ -292,7 +293,7 @@ describe("Redis drivers", { skip: missing(REDIS), timeout: 300_000 }, () => {
   test("a duplicated or delayed request to a counter, rate limiter or election has no further effect", async () => {
     for (const sequence of [1, 1, 2, 1, 2]) {
       await run(ADD, ["sum"], "c.1", sequence, 5);
-      assert.equal(await run(ADMIT, ["window"], "c.1", sequence, 2, TTL_MS, TTL_MS), "0");
+      assert.equal(await run(ADMIT, ["window"], "c.1", sequence, 2, TTL_MS, TTL_MS, TTL_MS, 1), "0");
     }
     assert.deepEqual([await redis.hget("sum", "value"), await redis.hget("window", "value")], ["10", "2"]);
     const campaign = (): Promise<unknown> => run(ACQUIRE_PERMITS, ["vote"], "c.1", TTL_MS, "wait", "", 1, 1, "v0");

@@ -58,6 +58,43 @@ for (const release of [null, LATEST]) {
   });
 }
 
+const released = { skip: missingHistory(LATEST) };
+
+test(`busy clients with costs and clients of ${LATEST} together use exactly the limit`, released, async () => {
+  await using cluster = await testCluster({ members: 1, clock: "manual" });
+  const clients = [await connectReleased(cluster), await cluster.connect(), await cluster.connect()];
+  const used = await cluster.play(
+    Promise.all(
+      clients.map(async (client, at) => {
+        const limiter = client.rateLimiter("a", { limit: 200, windowMs: 600_000 });
+        const [cost, options] = at === 0 ? [1, {}] : [at + 1, { cost: at + 1 }];
+        let sum = 0;
+        while (await limiter.tryAcquire(options)) sum += cost;
+        return sum;
+      }),
+    ),
+  );
+  assert.equal(used[0] + used[1] + used[2], 200);
+});
+
+test(`a pause holds the waiters of ${LATEST} until it ends or is resumed`, released, async () => {
+  await using cluster = await testCluster({ members: 1, clock: "manual" });
+  const rate = { limit: 1, windowMs: 1_000 };
+  const current = (await cluster.connect()).rateLimiter("a", rate);
+  const old = (await connectReleased(cluster)).rateLimiter("a", rate);
+  await cluster.play(old.acquire());
+  const waiting = old.acquire();
+  const pausedAt = cluster.now;
+  await cluster.play(current.pause(5_000));
+  await cluster.play(waiting);
+  assert.ok(cluster.now - pausedAt >= 5_000 && cluster.now - pausedAt < 6_000);
+  await cluster.play(current.pause(86_400_000));
+  const next = old.acquire({ timeoutMs: 10_000 });
+  await cluster.advance(3_000);
+  assert.equal(await cluster.play(old.tryAcquire()), false);
+  await cluster.play(Promise.all([current.resume(), next]));
+});
+
 test("a denied caller with a shorter window does not end another limiter's window early", async () => {
   await using cluster = await testCluster({ members: 1, clock: "manual" });
   const [first, second] = [await cluster.connect(), await cluster.connect()];
@@ -72,6 +109,8 @@ test("a call that gives up before its batch is sent is not counted after the out
   const q = await cluster.connect();
   const limiter = q.rateLimiter("a", { limit: 100, windowMs: 600_000 });
   await cluster.play(limiter.acquire());
+  // An idle client reads before it counts.
+  await cluster.advance(1_000);
   const range = q.store.range.bind(q.store);
   q.store.range = async (...args) => {
     q.store.range = range;

@@ -1,15 +1,14 @@
 /**
- * Scripts of counters and rate limiters. Each has one hash, which also records every writer's last update, so that a
+ * Scripts of counters. A counter or rate limiter has one hash, which also records every writer's last update, so that a
  * repeated request returns the first result. The first two arguments are the writer's ID and sequence number.
  */
-import { MAX_WINDOWS } from "../../../client/coordination/rate-limit-conflict.ts";
 import { type Script, script } from "../connection/connection.ts";
 import { PRELUDE } from "./queue.ts";
 
 /** The minimum time for which a writer's last update is recorded. */
 export const RECORD_MS = 1_200_000;
 
-const DEDUPLICATE = `${PRELUDE}
+export const DEDUPLICATE: string = `${PRELUDE}
 local key, writer = KEYS[1], 'writer:' .. ARGV[1]
 local stored = call('HMGET', key, 'value', writer)
 local value = stored[1] or '0'
@@ -71,53 +70,4 @@ return commit(total, total)
  */
 export const SET: Script = script(`${DEDUPLICATE}
 return commit(ARGV[3], value)
-`);
-
-/**
- * Counts a request against a rate limit, by the rules in `rate-limit-conflict.ts`. The arguments from the third are the
- * limit, the window, `shortestWindowMs` and `longestWaitMs`. Returns '0' if the request is admitted, or else the ms left
- * in a full window. If an open window has other settings, returns `{that result, its settings}`.
- *
- * The fields `value` and `settings` describe the main window, which ends with the key. If there are further windows,
- * `others` lists them, `ends` has the main window's end, and the key expires with the last window. Releases 0.1 and 0.2
- * read neither field.
- */
-export const ADMIT: Script = script(`${DEDUPLICATE}
-local own, limit = ARGV[3] .. ' ' .. ARGV[4], ARGV[3] + 0
-local fields = call('HMGET', key, 'settings', 'ends', 'others')
-local windows, main, differing = {}
-local function add(count, settings, ends)
-  if ends < now then return nil end
-  windows[#windows + 1] = { count = count, settings = settings, ends = ends }
-  return windows[#windows]
-end
-if stored[1] then main = add(value + 0, fields[1] or own, tonumber(fields[2]) or now + math.max(call('PTTL', key), 0)) end
-for count, settings, ends in string.gmatch(fields[3] or '', '(%d+) (%d+ %d+) (%d+)') do add(count + 0, settings, ends + 0) end
-local function reply(result) return differing and { result, differing } or result end
-
-local isServed = false
-for _, window in ipairs(windows) do
-  if window.settings ~= own then differing = window.settings end
-  local itsLimit, itsMs = string.match(window.settings, '(%d+) (%d+)')
-  local serves = itsMs + 0 >= ARGV[5] + 0 and (itsLimit + 0 <= limit or window.ends - now <= ARGV[6] + 0)
-  if window.count >= (serves and limit or math.max(limit, itsLimit + 0)) then return reply(int(window.ends - now + 1)) end
-  isServed = isServed or serves
-end
-local opened
-if not (main and isServed) then
-  if main and #windows >= ${MAX_WINDOWS} then return reply(int(main.ends - now + 1)) end
-  opened = add(0, own, now + ARGV[4])
-  main = main or opened
-end
-
-local others, last = {}, main.ends
-for _, window in ipairs(windows) do
-  if window ~= main then others[#others + 1] = int(window.count + 1) .. ' ' .. window.settings .. ' ' .. int(window.ends) end
-  last = math.max(last, window.ends)
-end
-commit(int(main.count + 1), '0')
-if opened == main then call('HSET', key, 'settings', own) end
-if fields[2] or #others > 0 then call('HSET', key, 'ends', int(main.ends), 'others', table.concat(others, ',')) end
-if opened then call('PEXPIRE', key, int(last - now)) end
-return reply('0')
 `);

@@ -7,7 +7,7 @@ import { ProgressMonitor } from "../../connection/progress-monitor.ts";
 import { MemoryWorld } from "../../connection/testing/memory-world.ts";
 import { type Capabilities, storeCapabilities } from "../../coordination/capabilities.ts";
 import { outcomeUnknown } from "../../coordination/errors.ts";
-import type { ElectedLeader } from "../../coordination/interfaces.ts";
+import type { ElectedLeader, RateLimiterStatus } from "../../coordination/interfaces.ts";
 import type { RateLimiterOptions } from "../../coordination/rate-limiter.ts";
 import { type ClientOf, createClient } from "../client.ts";
 import type {
@@ -142,13 +142,25 @@ export class FakeBackend implements Backend {
 
   rateLimiter(_name: string, { limit, windowMs }: RateLimiterOptions): RateLimiterDriver {
     let window = { endsAt: 0, taken: 0 };
+    let pausedUntil = 0;
+    const status = (): RateLimiterStatus => {
+      const now = this.#world.clock.now();
+      if (now < pausedUntil) return { remaining: 0, resetMs: pausedUntil - now, paused: true };
+      const resetMs = Math.max(0, window.endsAt - now);
+      return { remaining: resetMs > 0 ? limit - window.taken : limit, resetMs, paused: false };
+    };
     return {
-      take: () =>
+      take: (cost) =>
         this.#send(() => {
-          const now = this.#world.clock.now();
-          if (now >= window.endsAt) window = { endsAt: now + windowMs, taken: 0 };
-          return ++window.taken <= limit ? null : window.endsAt - now;
+          const { remaining, resetMs } = status();
+          if (cost > remaining) return resetMs;
+          if (resetMs === 0) window = { endsAt: this.#world.clock.now() + windowMs, taken: 0 };
+          window.taken += cost;
+          return null;
         }),
+      status: () => this.#send(status),
+      pause: (ms) =>
+        this.#send(() => void (pausedUntil = ms === 0 ? 0 : Math.max(pausedUntil, this.#world.clock.now() + ms))),
     };
   }
 

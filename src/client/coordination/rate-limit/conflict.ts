@@ -9,11 +9,11 @@
  * - Any other window is full at the higher of the two limits.
  * - If no window serves the caller, the caller opens one.
  *
- * `backends/redis/scripts/counter.ts` has the same rules in Lua.
+ * `backends/redis/scripts/rate-limiter.ts` has the same rules in Lua.
  */
 
-import type { Clock } from "../../environment.ts";
-import { logOf } from "../../shared/arguments/warning.ts";
+import type { Clock } from "../../../environment.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
 
 export interface Settings {
   readonly limit: number;

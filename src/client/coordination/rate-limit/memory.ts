@@ -1,0 +1,66 @@
+/**
+ * What a client remembers of a limiter's sole window, so that an admission needs no read. It only saves requests: a
+ * transaction checks it (`counts.ts`), and no call is denied by it.
+ */
+
+import type { SoleWindow } from "./counts.ts";
+
+/** The most counts that one transaction compares. */
+const MAX_STEPS = 16;
+/** A client that only writes wins every compare-and-swap. Clients that need one can commit while it reads. */
+const ADMISSIONS_PER_READ = 8;
+/** The part of `#spread` that remains after each admission. */
+const DECAY = 7 / 8;
+
+export class WindowMemory {
+  readonly #windowMs: number;
+  #window: SoleWindow | null = null;
+  #endsBy = 0;
+  /** The greatest common divisor of the window's counts, and so probably of the costs of all clients. */
+  #unit = 0;
+  /** The most that other clients have recently added between two of this client's requests. */
+  #spread = 0;
+  #recalls = 0;
+
+  constructor(windowMs: number) {
+    this.#windowMs = windowMs;
+  }
+
+  /** Returns the window to count in, or null if the client should read first. */
+  recall(now: number): SoleWindow | null {
+    if (now >= this.#endsBy || this.#spread >= 2 * MAX_STEPS * this.#unit) return null;
+    return ++this.#recalls % ADMISSIONS_PER_READ === 0 ? null : this.#window;
+  }
+
+  /** Returns `count`, and the counts up to `highest` to which other clients may have raised it. */
+  likelyCounts(count: number, highest: number): number[] {
+    const counts = [count];
+    const last = Math.min(highest, count + 3 * this.#spread);
+    for (let next = count + this.#unit; next > count && next <= last && counts.length < MAX_STEPS; next += this.#unit) {
+      counts.push(next);
+    }
+    return counts;
+  }
+
+  /** Records the window that a response has shown, or null if there was no sole window. */
+  saw(window: SoleWindow | null, now: number): void {
+    const before = this.#window;
+    this.#window = window;
+    if (window === null) return;
+    if (before?.lease === window.lease) this.#spread = Math.max(this.#spread, window.count - before.count);
+    else [this.#endsBy, this.#unit] = [now + this.#windowMs, 0];
+    this.#unit = greatestCommonDivisor(this.#unit, window.count);
+  }
+
+  /** Records that this client has added `cost` to `window`. */
+  counted(window: SoleWindow, cost: number, now: number): void {
+    this.#spread = Math.floor(this.#spread * DECAY);
+    this.saw(window, now);
+    this.#window = { lease: window.lease, count: window.count + cost };
+    this.#unit = greatestCommonDivisor(this.#unit, cost);
+  }
+}
+
+function greatestCommonDivisor(a: number, b: number): number {
+  return b === 0 ? a : greatestCommonDivisor(b, a % b);
+}
