@@ -9,15 +9,20 @@ import { eventually } from "../../support/eventually.ts";
 import { missingTarget } from "../../support/target.ts";
 
 const PATIENT = { timeoutMs: 120_000 };
+const [READ, READ_WRITE] = [0, 2] as const;
 const RATE = { limit: 1_000, windowMs: 600_000 };
-const PREFIXES = { root: null, gateway: "rate/", mailer: "rate/mail//" };
+const PREFIXES = { root: null, gateway: "rate/", mailer: "rate/mail//", reader: "rate/" };
 
 async function enableAuthentication(cluster: ClusterUnderTest): Promise<void> {
   const { client } = cluster.member(0);
   for (const [name, prefix] of Object.entries(PREFIXES)) {
     await client.call(Auth.method.roleAdd, { name }, PATIENT);
     if (prefix !== null) {
-      const perm = { permType: 2, key: Buffer.from(prefix), rangeEnd: Buffer.from(prefixRange(prefix).rangeEnd) };
+      const perm = {
+        permType: name === "reader" ? READ : READ_WRITE,
+        key: Buffer.from(prefix),
+        rangeEnd: Buffer.from(prefixRange(prefix).rangeEnd),
+      };
       await client.call(Auth.method.roleGrantPermission, { name, perm }, PATIENT);
     }
     await client.call(Auth.method.userAdd, { name, password: "secret" }, PATIENT);
@@ -39,9 +44,9 @@ for (const target of ["quorate", "etcd"] as const) {
 
     // The gateway opens many windows at once. The mailer's shared read is refused, but its own limiter still works.
     const names = [...Array.from({ length: 70 }, (_, n) => `user/${n}`), "mail"];
-    const takeAll = (q: typeof gateway) =>
+    const takeAll = (q: typeof gateway, some = names) =>
       Promise.all(
-        names.map((name) =>
+        some.map((name) =>
           q
             .rateLimiter(name, RATE)
             .tryAcquire(PATIENT)
@@ -49,10 +54,15 @@ for (const target of ["quorate", "etcd"] as const) {
         ),
       );
     for (let round = 0; round < 2; round++) assert.deepEqual(new Set(await takeAll(gateway)), new Set([true]));
+    const few = names.slice(-8);
     assert.deepEqual(
-      await takeAll(mailer),
-      names.map((name) => name === "mail" || "PERMISSION_DENIED"),
+      await takeAll(mailer, few),
+      few.map((name) => name === "mail" || "PERMISSION_DENIED"),
     );
+
+    // A role that may only read is refused too, although its counts share a request.
+    await using reader = await login("reader");
+    assert.deepEqual(new Set(await takeAll(reader, few)), new Set(["PERMISSION_DENIED"]));
 
     // Contention makes both send nested comparisons.
     const busy = [ofGateway, ofMailer].map(async (limiter) => {

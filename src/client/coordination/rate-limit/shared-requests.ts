@@ -8,11 +8,12 @@
 import type { Scheduled } from "../../../environment.ts";
 import { currentTrace } from "../../../shared/tracing/context.ts";
 import type { InTrace } from "../../../shared/tracing/in-trace.ts";
-import type { ByteString, RequestOp, TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
+import type { ByteString, ResponseOp, TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import type { Reply, Store } from "../../connection/store.ts";
 import { BatchCaller, CALLER, type Caller, WithdrawnError, type WriteOptions } from "../../context/caller.ts";
 import { outcomeUnknown } from "../../context/errors.ts";
 import { OperationContext } from "../../context/operation-context.ts";
+import { putOp } from "../../kv/requests.ts";
 import { isRefusal } from "../../session/errors.ts";
 import { SharedState } from "../../session/shared-state.ts";
 
@@ -26,6 +27,7 @@ const MAX_PARTS = 64;
 export interface LimiterRequest {
   /** Identifies the limiter, because a transaction may write a key only once. */
   readonly key: ByteString;
+  /** A count, or one read without conditions. */
   readonly txn: TxnRequest;
   readonly ctx: OperationContext;
   /** The calls that a write counts. A read has none. */
@@ -123,8 +125,15 @@ class SharedRequests {
     const timeoutMs = parts.reduce((longest, { ctx }) => Math.max(longest, Math.ceil(ctx.remainingMs)), 1);
     using ctx = new OperationContext(this.#store.clock, Number.isFinite(timeoutMs) ? { timeoutMs } : {});
     const options: WriteOptions = { ...ctx.callOptions(), [CALLER]: new BatchCaller(parts) };
-    const success = parts.map(({ txn }): RequestOp => ({ type: "txn", request: txn }));
-    const { header, responses } = await this.#store.txn({ compare: [], success, failure: [] }, options);
-    for (const [at, { done }] of parts.entries()) done.resolve({ ...(responses[at]?.result as TxnResult), header });
+    const isRead = parts[0]?.caller === undefined;
+    const success = parts.flatMap(({ txn }) => (isRead ? txn.success : { type: "txn" as const, request: txn }));
+    // This branch never runs. It makes etcd 3.4 check the client's role, which it does not do in nested transactions.
+    const failure = isRead ? [] : parts.map(({ key }) => putOp(key, ""));
+    const { header, responses } = await this.#store.txn({ compare: [], success, failure }, options);
+    for (const [at, { done }] of parts.entries()) {
+      const response = responses[at] as ResponseOp;
+      const result = response.type === "txn" ? response.result : { succeeded: true, responses: [response] };
+      done.resolve({ header, succeeded: result.succeeded, responses: result.responses });
+    }
   }
 }
