@@ -29,7 +29,16 @@ export const recipeNames = [
 export type RecipeName = (typeof recipeNames)[number];
 /** The name of an operation that a client runs in a loop. */
 export type OperationName =
-  RecipeName | WorkName | TransactionName | "workflows" | "scenarios" | "tenants" | "outages" | "unique" | "groups";
+  | RecipeName
+  | WorkName
+  | TransactionName
+  | "workflows"
+  | "scenarios"
+  | "tenants"
+  | "outages"
+  | "rate limiters"
+  | "unique"
+  | "groups";
 
 /**
  * A human-readable description of each kind of client fault. The names appear in `--list-faults` and in trace files, so

@@ -32,6 +32,7 @@ import {
   useReadWriteLock,
   useSemaphore,
 } from "./lock-operations.ts";
+import { useRateLimiters } from "./rate-operations.ts";
 
 /** The operations that each client runs in a loop. */
 export const operations: { readonly [name in OperationName]: Operation } = {
@@ -48,6 +49,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   "double barrier": useDoubleBarrier,
   latch: useLatch,
   ids: useIds,
+  "rate limiters": useRateLimiters,
   queue: useQueue,
   lines: useMessageGroups,
   tasks: useTasks,

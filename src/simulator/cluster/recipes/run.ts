@@ -4,6 +4,7 @@
  * checked against the reference history.
  */
 import { recipeCheckers } from "../checkers/recipes/index.ts";
+import { checkRateLimits } from "../checkers/recipes/rate-limits.ts";
 import { checkSteps } from "../checkers/steps/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
 import { checkFairOrder } from "../checkers/work/fair-order.ts";
@@ -20,6 +21,7 @@ import { beginOutage, countOutcomes } from "../transactions/majority.ts";
 import { countEagerStarts } from "../work/eager-starts.ts";
 import type { World } from "../world/world.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
+import { admissionsOf } from "./rate-operations.ts";
 import { RecipeWorkload } from "./workload.ts";
 
 /**
@@ -116,6 +118,10 @@ export class RecipeRun {
     }
     if (plan.recipes.includes("unique")) {
       const violation = checkUniqueKeys(work, reference, world.observer.coverage);
+      if (violation !== null) return world.violated(violation.property, violation.message);
+    }
+    if (plan.recipes.includes("rate limiters")) {
+      const violation = checkRateLimits(admissionsOf(recorder), reference, world.observer.coverage);
       if (violation !== null) return world.violated(violation.property, violation.message);
     }
     countOutcomes(world, this.workload);
