@@ -1,5 +1,13 @@
 // The tables of metrics, from the client's instruments and from what a member exports.
-import { LOCK_WAIT, OBSERVED, QUEUE_TIME, RUN_TIME } from "../../src/client/telemetry/instruments.ts";
+import {
+  CALL_TIME,
+  KEY_WAIT,
+  LOCK_WAIT,
+  OBSERVED,
+  OWNER_WAIT,
+  QUEUE_TIME,
+  RUN_TIME,
+} from "../../src/client/telemetry/instruments.ts";
 import { prometheusName } from "../../src/integrations/monitoring/exposition.ts";
 import { STEP_TIME } from "../../src/integrations/monitoring/step-durations.ts";
 import { ClusterView } from "../../src/server/member/cluster-view.ts";
@@ -13,7 +21,7 @@ const PREFIX = /^(etcd_(network_snapshot|debugging_mvcc|[a-z]+)|grpc_server|[a-z
 const byText = (a, b) => a.localeCompare(b, "en");
 
 function clientTable() {
-  const histograms = [LOCK_WAIT, QUEUE_TIME, RUN_TIME, STEP_TIME].map((each) => [
+  const histograms = [LOCK_WAIT, CALL_TIME, OWNER_WAIT, KEY_WAIT, QUEUE_TIME, RUN_TIME, STEP_TIME].map((each) => [
     each.name,
     { ...each, type: "histogram", unit: "s" },
   ]);

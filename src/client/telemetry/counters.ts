@@ -15,6 +15,16 @@ export interface TaskCounters {
   readonly steps: StepCounters;
 }
 
+/** Why an attempt of `partitions.call()` had no result. After the first two, nothing has run. */
+export type RepetitionReason = "not_owner" | "unreachable" | "replaced" | "error";
+
+export interface PartitionCounters {
+  /** The name under which the set of partitions is reported. */
+  readonly name: string;
+  readonly repetitions: Record<RepetitionReason, number>;
+}
+
+const countersByPartitions = new Map<string, PartitionCounters>();
 const countersByType = new Map<string, TaskCounters>();
 const lostByBackend = new Map<string, number>();
 
@@ -31,6 +41,16 @@ export function taskCounters(type: string): TaskCounters & { readonly name: stri
   return { name, ...counters };
 }
 
+export function partitionCounters(partitions: string): PartitionCounters {
+  const name = countersByPartitions.has(partitions) || countersByPartitions.size < MAX_NAMES ? partitions : OTHER;
+  const counters = countersByPartitions.get(name) ?? {
+    name,
+    repetitions: { not_owner: 0, unreachable: 0, replaced: 0, error: 0 },
+  };
+  countersByPartitions.set(name, counters);
+  return counters;
+}
+
 export function addLostSessions(backend: string, count: number): void {
   lostByBackend.set(backend, (lostByBackend.get(backend) ?? 0) + count);
 }
@@ -44,6 +64,12 @@ export function* readCounters(): Generator<Sample> {
     for (const [code, count] of unavailableWorkers)
       yield ["quorate.task.workers.unavailable", { "quorate.task.type": type, "quorate.task.reason": code }, count];
     yield* steps.samples(type);
+  }
+  for (const { name, repetitions } of countersByPartitions.values()) {
+    for (const [reason, count] of Object.entries(repetitions)) {
+      const attributes = { "quorate.partitions.name": name, "quorate.partitions.reason": reason };
+      yield ["quorate.partitions.call.repetitions", attributes, count];
+    }
   }
   for (const [backend, count] of lostByBackend) yield ["quorate.sessions.lost", { "quorate.backend": backend }, count];
 }

@@ -23,6 +23,21 @@ export const LOCK_WAIT: Timing = {
   description: "Time until a lock was acquired or the call failed",
   buckets: BUCKETS,
 };
+export const CALL_TIME: Timing = {
+  name: "quorate.partitions.call.duration",
+  description: "Time of a call to a key's owner, with its waits and repetitions",
+  buckets: BUCKETS,
+};
+export const OWNER_WAIT: Timing = {
+  name: "quorate.partitions.call.wait.duration",
+  description: "Time that a call waited for a partition without an owner",
+  buckets: BUCKETS,
+};
+export const KEY_WAIT: Timing = {
+  name: "quorate.partitions.run.wait.duration",
+  description: "Time until a key's callback started or was refused",
+  buckets: BUCKETS,
+};
 export const QUEUE_TIME: Timing = {
   name: "quorate.task.queue.duration",
   description: "Time from becoming ready until the handler started",
@@ -51,6 +66,11 @@ export const OBSERVED = {
   "quorate.schedule.overdue": { type: "gauge", unit: "s", description: "Wait of a due run for a scheduler" },
   "quorate.schedule.last_missed.age": { type: "gauge", unit: "s", description: "Time since a run was dropped" },
   "quorate.schedule.unreadable": { type: "gauge", unit: "", description: "1 if not all schedules could be read" },
+  "quorate.partitions.call.repetitions": {
+    type: "counter",
+    unit: "{attempt}",
+    description: "Attempts of calls to a key's owner, after the first",
+  },
   "quorate.partitions.failing": {
     type: "gauge",
     unit: "{partition}",

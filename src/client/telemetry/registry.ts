@@ -1,6 +1,6 @@
 /** Access to the application's OpenTelemetry providers and spans. */
 import type { Context, Span } from "@opentelemetry/api";
-import { registry } from "../../shared/tracing/context.ts";
+import { EMPTY_CONTEXT, registry } from "../../shared/tracing/context.ts";
 
 export { EMPTY_CONTEXT, registry, runIn } from "../../shared/tracing/context.ts";
 
@@ -8,6 +8,10 @@ const SPAN = Symbol.for("OpenTelemetry Context Key SPAN");
 
 /** The instrumentation scope of all spans and metrics. */
 export const SCOPE = "quorate";
+
+export function activeContext(): Context {
+  return registry().context?.active() ?? EMPTY_CONTEXT;
+}
 
 export function spanOf(context: Context): Span | undefined {
   return context.getValue(SPAN) as Span | undefined;

@@ -3,7 +3,7 @@
  * created when it ends, with its stored times. Until then, an event on the suspended run's span names it.
  */
 import type { Attributes, Context, Span } from "@opentelemetry/api";
-import { EMPTY_CONTEXT, guarded, registry, runIn, SCOPE, spanOf, withSpan } from "./registry.ts";
+import { activeContext, guarded, registry, runIn, SCOPE, spanOf, withSpan } from "./registry.ts";
 import { ERROR, endAfter, type Processing, processingIn } from "./tracing.ts";
 
 export interface TracedStep {
@@ -81,10 +81,6 @@ export class StepTracer {
       return registry().trace?.getTracer(SCOPE).startSpan(`${step.kind} ${step.name}`, options, parent);
     });
   }
-}
-
-function activeContext(): Context {
-  return registry().context?.active() ?? EMPTY_CONTEXT;
 }
 
 function attributesOf({ kind, name, occurrence, dueAt, child }: TracedStep): Attributes {
