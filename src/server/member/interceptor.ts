@@ -41,6 +41,10 @@ export interface InterceptorOptions {
 
 const RANGE = "/etcdserverpb.KV/Range";
 const WATCH = "/etcdserverpb.Watch/Watch";
+/** The replica drops these writes itself if their calls have ended, and counts them. */
+const KEY_WRITES: ReadonlySet<string> = new Set(
+  ["Put", "DeleteRange", "Txn"].map((name) => `/etcdserverpb.KV/${name}`),
+);
 /** Paces clients that reopen a refused watch without a backoff. */
 const WATCH_REFUSAL_DELAY_MS = 100;
 const LEARNER_METHODS: ReadonlySet<string> = new Set([
@@ -110,7 +114,7 @@ export class Interceptor {
           catchUp.wait(copy.length, (catchUpError) => {
             if (catchUpError !== null) return refuse(finish, catchUpError);
             try {
-              if (call.cancelled) throw etcdErrors.requestCanceled();
+              if (call.cancelled && !KEY_WRITES.has(path)) throw etcdErrors.requestCanceled();
               access.check(path, copy, call);
               method.handle(copy, call, finish);
             } catch (error) {
