@@ -24,9 +24,10 @@ import { type Codec, encodeWith } from "../../client/kv/codec.ts";
 import type { Encryption } from "../../client/kv/encryption.ts";
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { describeNamed, namePrefix } from "../../client/kv/names.ts";
-import { putRequest, rangeRequest } from "../../client/kv/requests.ts";
+import { deleteOp, putOp, rangeRequest } from "../../client/kv/requests.ts";
 import type { Staging } from "../../client/kv/staging.ts";
 import { clusterContext } from "../../client/session/cluster-context.ts";
+import { writeInOrder } from "../../client/session/ordered-writes.ts";
 import { PartitionCount, type PartitionCountOptions } from "../../client/session/partition-count.ts";
 import type { SessionSource } from "../../client/session/session.ts";
 import type { Destination } from "../../client/telemetry/attributes.ts";
@@ -426,13 +427,13 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    */
   async pause(options?: CallOptions): Promise<void> {
     options = checkOptions("queue.pause", options, is.CALL);
-    await this.#sessions.store.put(putRequest(this.layout.paused, ""), options);
+    await writeInOrder(this.#sessions.store, { success: [putOp(this.layout.paused, "")] }, options);
   }
 
   /** Continues delivery after `pause()`. Idempotent. */
   async resume(options?: CallOptions): Promise<void> {
     options = checkOptions("queue.resume", options, is.CALL);
-    await this.#sessions.store.deleteRange({ key: this.layout.paused, rangeEnd: "", prevKv: false }, options);
+    await writeInOrder(this.#sessions.store, { success: [deleteOp(this.layout.paused)] }, options);
   }
 
   /** Returns whether any client has paused the queue. */

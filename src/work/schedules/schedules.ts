@@ -4,9 +4,10 @@ import type { CallOptions } from "../../client/connection/store.ts";
 import { refuseInReplay } from "../../client/context/replay-guard.ts";
 import { identifier } from "../../client/kv/names.ts";
 import { OrderedIds } from "../../client/kv/ordered-ids.ts";
-import { comparison, deleteRequest, prefixRange, putOp, rangeRequest } from "../../client/kv/requests.ts";
+import { comparison, deleteOp, prefixRange, putOp, rangeRequest } from "../../client/kv/requests.ts";
 import { retryTurn } from "../../client/kv/turns.ts";
 import { clusterContext } from "../../client/session/cluster-context.ts";
+import { settleWrites, writeInOrder } from "../../client/session/ordered-writes.ts";
 import type { SessionSource } from "../../client/session/session.ts";
 import { rememberSchedules } from "../../client/telemetry/schedule-metrics.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
@@ -135,9 +136,7 @@ export class Schedules {
       checkSize(value.length, "a schedule");
       const put = putOp(key, value);
       const compare = [comparison(key, { modRevision: existing?.modRevision ?? 0 })];
-      const { succeeded } = await ctx.raceWrite("schedules.put", () =>
-        store.txn({ compare, success: [put], failure: [] }, ctx.callOptions()),
-      );
+      const { succeeded } = await writeInOrder(store, { compare, success: [put] }, ctx);
       // On a conflict, the schedule was fired or replaced concurrently, so the loop reads it again.
       if (!succeeded) continue;
       this.#firstRuns.expect(name, stored.next);
@@ -167,6 +166,7 @@ export class Schedules {
     identifier(name, method, "name");
     const [{ store }, key] = [this.#sessions, keyOf(name)];
     using ctx = clusterContext(store, checkOptions(method, call, is.CALL));
+    await settleWrites(store, ctx);
     for (let isRetry = false; ; isRetry = true) {
       using _turn = isRetry ? await retryTurn(store, key, ctx) : null;
       const [kv] = (await ctx.race(store.range(rangeRequest(key), ctx.callOptions()))).kvs;
@@ -177,9 +177,7 @@ export class Schedules {
       const changed = { ...stored, [PAUSED_AT]: paused ? now : undefined, madeUp: 0 };
       const success = [putOp(key, encodeSchedule({ ...changed, next: paused ? null : nextRun(changed, now) }))];
       const compare = [comparison(key, { modRevision: kv.modRevision })];
-      const { succeeded } = await ctx.raceWrite(method, () =>
-        store.txn({ compare, success, failure: [] }, ctx.callOptions()),
-      );
+      const { succeeded } = await writeInOrder(store, { compare, success }, ctx);
       if (succeeded) return true;
     }
   }
@@ -189,7 +187,8 @@ export class Schedules {
     identifier(name, "schedules.delete", "name");
     call = checkOptions("schedules.delete", call, is.CALL);
     this.#firstRuns.forget(name);
-    return (await this.#sessions.store.deleteRange(deleteRequest(keyOf(name)), call)).deleted > 0;
+    const [response] = (await writeInOrder(this.#sessions.store, { success: [deleteOp(keyOf(name))] }, call)).responses;
+    return response?.type === "deleteRange" && response.result.deleted > 0;
   }
 
   /** Returns the schedules in name order, skipping malformed records. An input is decoded if this client has its codec. */

@@ -5,6 +5,7 @@
 
 import { clusterGeneration } from "../../client/connection/cluster-change.ts";
 import type { CallOptions, ReadOptions } from "../../client/connection/store.ts";
+import { outcomeUnknown } from "../../client/context/errors.ts";
 import type { OperationContext } from "../../client/context/operation-context.ts";
 import { refuseInReplay } from "../../client/context/replay-guard.ts";
 import type { Encryption } from "../../client/kv/encryption.ts";
@@ -12,6 +13,7 @@ import type { KeyRange } from "../../client/kv/list-and-watch.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../client/kv/multi-read.ts";
 import { comparison, deleteOp, getOp, prefixEnd, prefixRange, putOp } from "../../client/kv/requests.ts";
 import { clusterContext } from "../../client/session/cluster-context.ts";
+import { settleWrites, writeInOrder } from "../../client/session/ordered-writes.ts";
 import type { SessionSource } from "../../client/session/session.ts";
 import type { Destination } from "../../client/telemetry/attributes.ts";
 import { tracedHandler } from "../../client/telemetry/tracing.ts";
@@ -183,6 +185,7 @@ export class TopicGroup<T> {
   async create(options?: CallOptions): Promise<void> {
     options = checkOptions("group.create", options, is.CALL);
     using ctx = clusterContext(this.#parts.sessions.store, options);
+    await settleWrites(this.#parts.sessions.store, ctx);
     await this.#ensureGroup(ctx);
   }
 
@@ -228,10 +231,10 @@ export class TopicGroup<T> {
     ]);
     // These writes are idempotent. An unknown outcome is reported to the caller, which can safely repeat the seek.
     for (let at = 0; at < success.length; at += MAX_OPS) {
-      const part = success.slice(at, at + MAX_OPS);
-      await ctx.raceWrite(this.#parts.description, () =>
-        sessions.store.txn({ compare: [], success: part, failure: [] }, ctx.callOptions()),
-      );
+      await writeInOrder(sessions.store, { success: success.slice(at, at + MAX_OPS) }, ctx).catch((error: unknown) => {
+        // The earlier parts have been applied.
+        throw at > 0 && ctx.isDone ? outcomeUnknown(this.#parts.description, error as Error) : error;
+      });
     }
   }
 
@@ -241,8 +244,8 @@ export class TopicGroup<T> {
     const { sessions, layout, group } = this.#parts;
     const positions = Array.from({ length: layout.partitions }, (_, partition) => deleteOp(group.position(partition)));
     const success = [deleteOp(group.prefix, prefixEnd(group.prefix)), ...positions];
-    await sessions.store.txn({ compare: [], success, failure: [] }, options);
-    this.#createdIn = -1;
+    // Also after an unknown outcome, the group may have to be created again.
+    await writeInOrder(sessions.store, { success }, options).finally(() => (this.#createdIn = -1));
   }
 
   /** @internal For `relay`. */

@@ -89,9 +89,9 @@ test("a write that is aborted in flight is OUTCOME_UNKNOWN, and one that was nev
   let controller = new AbortController();
   const txn = store.txn.bind(store);
   t.mock.method(store, "txn", async (...[request, options]: Parameters<typeof txn>) => {
-    const reply = await txn(request, options);
+    const inFlight = txn(request, options);
     if (request.success.some(({ type }) => type !== "range")) controller.abort();
-    return reply;
+    return await inFlight;
   });
   const writes: readonly ((options: CallOptions) => Promise<unknown>)[] = [
     (o) => leadership.proclaim("v", o),

@@ -1,11 +1,13 @@
 /** Implements `TaskType.setLimits` and `TaskType.limits`. */
 
 import { Backoff } from "../../../client/connection/backoff.ts";
-import type { CallOptions } from "../../../client/connection/store.ts";
-import { tryOnceIfZeroTimeout } from "../../../client/context/operation-context.ts";
+import type { CallOptions, Store } from "../../../client/connection/store.ts";
+import { type OperationContext, tryOnceIfZeroTimeout } from "../../../client/context/operation-context.ts";
+import { badResponse } from "../../../client/kv/errors.ts";
 import { getPrefixOp, opsOf, readNamed, resultsOf } from "../../../client/kv/multi-read.ts";
 import { comparison, deleteOp, getOp, isAbsent, putOp } from "../../../client/kv/requests.ts";
 import { clusterContext } from "../../../client/session/cluster-context.ts";
+import { settleWrites, writeInOrder } from "../../../client/session/ordered-writes.ts";
 import {
   badValue,
   checkOptions,
@@ -87,7 +89,7 @@ export async function setLimits(
   const readOps = opsOf(reads);
   const { responses } =
     atLeast === undefined
-      ? await store.txn(requestFor(keys, limitKey, changes, readOps), options)
+      ? await commit(store, requestFor(keys, limitKey, changes, readOps), options)
       : await extendPause(typeContext, limitKey, changes, readOps, options);
   const { override, slots } = resultsOf(reads, responses.slice(-readOps.length));
   if (changes.pausedUntil !== undefined && slots.count > 0) {
@@ -109,17 +111,24 @@ async function extendPause(
   using ctx = clusterContext(store, tryOnceIfZeroTimeout(options));
   const [key, pausedUntil] = [`${keys.override(limitKey)}pausedUntil`, Number(changes.pausedAtLeastUntil)];
   const backoff = new Backoff(store.random, 10, 500);
+  await settleWrites(store, ctx);
   for (;;) {
     const { kvs } = (await readNamed(store, { pause: getOp(key) }, ctx)).pause;
     if ((decodeOverride(kvs).pausedUntil ?? 0) >= pausedUntil)
-      return await store.txn(requestFor(keys, limitKey, changes, reads), ctx.callOptions());
+      return await commit(store, requestFor(keys, limitKey, changes, reads), ctx);
     const compare = [comparison(key, { modRevision: kvs[0]?.modRevision ?? 0 })];
     const request = requestFor(keys, limitKey, { ...changes, pausedUntil }, reads);
     const success: RequestOp[] = [{ type: "txn", request }];
-    const [response] = (await store.txn({ compare, success, failure: [] }, ctx.callOptions())).responses;
+    const [response] = (await writeInOrder(store, { compare, success }, ctx)).responses;
     if (response?.type === "txn") return response.result;
     await ctx.sleep(backoff.next());
   }
+}
+
+async function commit(store: Store, request: TxnRequest, call: CallOptions | OperationContext): Promise<TxnResult> {
+  const [response] = (await writeInOrder(store, { success: [{ type: "txn", request }] }, call)).responses;
+  if (response?.type !== "txn") throw badResponse("transaction", response?.type);
+  return response.result;
 }
 
 function requestFor(
