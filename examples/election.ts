@@ -30,8 +30,8 @@ console.log(
   "- larger fencing token:",
   second.fence > first.fence,
 );
-// Guard the leader's writes so that they fail once leadership is lost.
-await two.guard(second).put("guide/scheduler/epoch", `${second.fence}`);
+// Fence the leader's writes so that they fail once leadership is lost.
+await two.kv.put("guide/scheduler/epoch", `${second.fence}`, { lock: second });
 await until("two");
 await second.proclaim("two: ready");
 await watching;

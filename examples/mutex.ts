@@ -20,8 +20,8 @@ const ledger = {
 await one.lock(name).run(
   async (lock) => {
     console.log(ledger.write("paid by one", lock.fence));
-    // A guarded write checks lock ownership in the same transaction.
-    await one.guard(lock).put("guide/invoice/42/state", "paid");
+    // A fenced write checks lock ownership in the same transaction.
+    await one.kv.put("guide/invoice/42/state", "paid", { lock });
   },
   { timeoutMs: 30_000 },
 );
@@ -39,10 +39,9 @@ console.log("the next fencing token is larger:", lock.fence > lost.fence);
 console.log(ledger.write("paid by two", lock.fence));
 // A delayed write from the former holder is rejected.
 console.log(ledger.write("paid by one", lost.fence));
-await one
-  .guard(lost)
-  .put("guide/invoice/42/state", "paid twice")
-  .catch((error: unknown) => console.log("the guarded write was rejected:", codeOf(error)));
+await one.kv
+  .put("guide/invoice/42/state", "paid twice", { lock: lost })
+  .catch((error: unknown) => console.log("the fenced write was rejected:", codeOf(error)));
 
 console.log("free while two holds it:", (await one.lock(name).tryAcquire()) !== null);
 

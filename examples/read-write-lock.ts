@@ -13,7 +13,7 @@ console.log("writer admitted:", (await lock.write.tryAcquire()) === null ? "no" 
 // The writer waits for both readers. A later reader queues behind it, which prevents starvation.
 const writing = lock.write.run(async (hold) => {
   order.push("writer");
-  await q.guard(hold).put("guide/catalogue/version", "2");
+  await q.kv.put("guide/catalogue/version", "2", { lock: hold });
 });
 await waitForRequests(3);
 const reading = lock.read.run(async () => {

@@ -11,7 +11,7 @@ const dataDir = await mkdtemp(join(tmpdir(), "quorate-example-"));
   await using q = await start({ dataDir });
   console.log("visits:", await q.counter("visits").add());
   await q.lock("report").run(async (lock) => {
-    await q.guard(lock).put("report/state", "written");
+    await q.kv.put("report/state", "written", { lock });
   });
 }
 

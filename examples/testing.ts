@@ -6,7 +6,7 @@ import { testCluster } from "quorate/testing";
 async function print(q: Quorate, pages: number, printed: string[]): Promise<void> {
   await q.lock("printer").run(async (lock) => {
     for (let page = 1; page <= pages; page++) {
-      await q.guard(lock).put("printer/page", `${page}`);
+      await q.kv.put("printer/page", `${page}`, { lock });
       printed.push(`page ${page}`);
     }
   });
@@ -23,12 +23,12 @@ cluster.leader?.crash();
 await print(q, 3, good);
 console.log(good.join(", "));
 
-// After the lock expires, guarded writes must fail.
+// After the lock expires, fenced writes must fail.
 const printed: string[] = [];
 const lock = await q.lock("printer").acquire();
 const waiting = (await cluster.connect()).lock("printer").acquire();
 await cluster.expire(lock);
-await assert.rejects(q.guard(lock).put("printer/page", "4"), QuorateError);
+await assert.rejects(q.kv.put("printer/page", "4", { lock }), QuorateError);
 console.log(
   "signal aborted:",
   lock.signal.aborted,

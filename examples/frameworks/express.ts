@@ -9,7 +9,7 @@ async function pay(invoice: string): Promise<string> {
   if (lock === null) return "in progress";
   const key = `${invoice}/paid`;
   const once = q.kv.if({ key, exists: false }).then(put(key, new Date().toISOString()));
-  const { succeeded } = await q.guard(lock).commit(once);
+  const { succeeded } = await once.commit({ lock });
   return succeeded ? "paid" : "already paid";
 }
 

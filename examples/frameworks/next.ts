@@ -11,7 +11,7 @@ export async function register(): Promise<void> {
         const done = await q.kv.get("cron/cleanup/done");
         if (done !== null && done.value >= tick) return;
         await cleanUp(lock.signal);
-        await q.guard(lock).put("cron/cleanup/done", tick);
+        await q.kv.put("cron/cleanup/done", tick, { lock });
       },
       { timeoutMs: 600_000 },
     );

@@ -15,7 +15,7 @@ async function oncePerTick(
     if (done !== null && done.value >= tick) return false;
     await job(lock.signal);
     // Fails if the lock was lost, in which case another instance may repeat the job.
-    await q.guard(lock).put(`cron/${name}/done`, tick);
+    await q.kv.put(`cron/${name}/done`, tick, { lock });
     return true;
   });
 }

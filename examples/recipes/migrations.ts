@@ -16,7 +16,7 @@ async function migrate(q: Quorate, name: string, migrations: readonly Migration[
         if (at < version) continue;
         await migration.run(lock.signal);
         // Fails if the lock was lost, in which case the next instance repeats the migration.
-        await q.guard(lock).put(`migrations/${name}/version`, `${at + 1}`);
+        await q.kv.put(`migrations/${name}/version`, `${at + 1}`, { lock });
       }
       return Math.max(0, migrations.length - version);
     },

@@ -21,7 +21,7 @@ async function serve(): Promise<Instance> {
   const working = q.election("feed").keepLeading(
     async (won, signal) => {
       leadership = won;
-      // Your work goes here, and runs again in each term. Pass `signal` to every call, and guard or fence every write.
+      // Your work goes here, and runs again in each term. Pass `signal` to every call, and fence every write.
       await once(signal, "abort");
     },
     "",

@@ -86,7 +86,7 @@ export class Leadership extends Hold {
 
 /**
  * A leader election in which candidates lead in order of arrival. A paused leader may not yet know that it was
- * replaced, so protect its writes with a guard or a fencing token.
+ * replaced, so protect its writes with the `lock` option or a fencing token.
  */
 export class Election {
   readonly name: string;

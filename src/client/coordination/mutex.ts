@@ -12,7 +12,7 @@
  * nor leaves a waiter key behind. If the holder dies, the lock is freed after its session's TTL.
  *
  * Not guaranteed: a paused holder's writes may arrive after those of the next holder. Check the fencing token (`fence`)
- * at the external resource, or write with `q.guard(lock)`. A waiter that loses its session loses its position; with the
+ * at the external resource, or write with `{ lock }`. A waiter that loses its session loses its position; with the
  * shared session it rejoins at the end of the queue.
  *
  * Failure modes: `TIMEOUT` and `ABORTED` if the caller stopped waiting, which removes it from the queue. `SESSION_LOST`
@@ -76,7 +76,7 @@ export interface LockStatus {
 
 /**
  * A fair (first come, first served) distributed lock. No lock can stop a paused holder from resuming after it has lost
- * the lock, so protect writes with a fencing token (`Hold.fence`) or a `Guard`.
+ * the lock, so protect writes with a fencing token (`Hold.fence`) or the `lock` option.
  */
 export class Mutex {
   readonly name: string;

@@ -15,7 +15,7 @@
  * apply.
  *
  * Not guaranteed: an order among concurrent holders. Fencing tokens increase with each holder, but a smaller token may
- * still be valid. Protect writes with `q.guard(permit)` instead of comparing tokens.
+ * still be valid. Protect writes with `{ lock: permit }` instead of comparing tokens.
  *
  * Errors: `MISMATCH` if the name is in use with a different limit. To change the limit, release all permits and delete
  * the limit key.
@@ -83,7 +83,7 @@ export interface PermitContender extends Contender {
 
 /**
  * A fair (first come, first served) counting semaphore. With several holders, fencing tokens cannot identify a stale
- * one, so protect writes with a `Guard`.
+ * one, so protect writes with the `lock` option.
  *
  * Once the session of the client that set the limit has ended and no holder or waiter remains, the semaphore has no
  * keys.
