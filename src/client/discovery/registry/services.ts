@@ -27,6 +27,7 @@ import { listAndWatch } from "../../kv/list-and-watch.ts";
 import { readKeys } from "../../kv/multi-read.ts";
 import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, putOp, rangeRequest } from "../../kv/requests.ts";
 import { retryTurn } from "../../kv/turns.ts";
+import { settleWrites, writeInOrder } from "../../session/ordered-writes.ts";
 import type { RegistrySessions } from "../../session/session.ts";
 import type { Caller, CallerOptions } from "./caller.ts";
 import {
@@ -157,6 +158,7 @@ export class Services implements ServiceDiscovery {
     const key = serviceKey({ service, kind: "instance", id });
     const overrideKey = serviceKey({ service, kind: "order", id });
     using ctx = new OperationContext(this.store.clock, options);
+    await settleWrites(this.store, ctx);
     const deletions = await this.#abandonedDrains(service, id, ctx);
     for (let isRetry = false; ; isRetry = true) {
       using _turn = isRetry ? await retryTurn(this.store, overrideKey, ctx) : null;
@@ -180,10 +182,9 @@ export class Services implements ServiceDiscovery {
           comparison(overrideKey, { modRevision: overrideKv?.modRevision ?? 0 }),
         ],
         success: [putOp(overrideKey, byteStringOfText(override)), ...deletions],
-        failure: [],
       };
       // If a comparison fails, the instance or its override changed concurrently, so read them again.
-      if ((await ctx.raceWrite("services.drain", () => this.store.txn(request, ctx.callOptions()))).succeeded) return;
+      if ((await writeInOrder(this.store, request, ctx)).succeeded) return;
     }
   }
 
@@ -212,19 +213,13 @@ export class Services implements ServiceDiscovery {
     reason = is.remark(reason, "services.maintenance", "reason");
     options = checkOptions("services.maintenance", options, is.CALL);
     const override = byteStringOfText(encodeOverride({ state: "maintenance", reason }));
-    await this.store.txn(
-      { compare: [], success: [putOp(serviceKey({ service, kind: "order", id }), override)], failure: [] },
-      options,
-    );
+    await writeInOrder(this.store, { success: [putOp(serviceKey({ service, kind: "order", id }), override)] }, options);
   }
 
   /** Undoes `Services.drain` and `Services.maintenance` for an instance. */
   async resume(service: string, id: string, options?: CallOptions): Promise<void> {
     options = checkOptions("services.resume", options, is.CALL);
-    await this.store.txn(
-      { compare: [], success: [deleteOp(serviceKey({ service, kind: "order", id }))], failure: [] },
-      options,
-    );
+    await writeInOrder(this.store, { success: [deleteOp(serviceKey({ service, kind: "order", id }))] }, options);
   }
 
   async #read(prefix: ByteString, options?: ReadOptions): Promise<readonly KeyValue[]> {
