@@ -52,6 +52,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   ...workflows,
   completions,
   "unique-keys": uniqueKeys,
+  "former-holders": formerHolders,
   ...requests,
   ...encryption,
   ...stepRecords,
