@@ -150,7 +150,9 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
     await step("healthy", true);
     const logins = password.mock.callCount();
     await administer(url, tls, END_TOKENS);
-    await eventually("the idle client logs in again", () => assert.ok(password.mock.callCount() > logins), SOON);
+    // etcd 3.4 lists its members without a login, so there the next step logs in.
+    if (target !== "etcd")
+      await eventually("the idle client logs in again", () => assert.ok(password.mock.callCount() > logins), SOON);
     await given.end("SIGKILL");
     await step("killed", false);
     await assert.rejects(q.kv.get("other", PATIENT), { code: "PERMISSION_DENIED" });
