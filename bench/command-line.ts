@@ -13,3 +13,11 @@ export function parseIntegerOption(option: string, text: string, min = 1): numbe
   }
   return value;
 }
+
+/** Parses a list of some of `names`, separated by commas. */
+export function parseListOption<Name extends string>(option: string, text: string, names: readonly Name[]): Name[] {
+  const parse = (name: string): Name =>
+    names.find((each) => each === name) ??
+    exitWithUsageError(`--${option} has "${name}": use some of ${names.join(",")}`);
+  return text.split(",").map(parse);
+}

@@ -9,7 +9,7 @@ import { join } from "node:path";
 import { parseArgs } from "node:util";
 import { POSTGRES, PostgresServer } from "../test/support/postgres-server.ts";
 import { missing, versionOf } from "../test/support/programs.ts";
-import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption, parseListOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { LOADS, type LoadName, PROGRAM_FILE, STORES, type Store } from "./features/plan.ts";
 import { type Figures, run, type Subject } from "./features/run.ts";
@@ -29,8 +29,8 @@ const { values } = parseArgs({
     peer: { type: "boolean", default: true },
   },
 });
-const loads = parseList("only", values.only, Object.keys(LOADS) as LoadName[]);
-const stores = parseList("stores", values.stores, STORES);
+const loads = parseListOption("only", values.only, Object.keys(LOADS) as LoadName[]);
+const stores = parseListOption("stores", values.stores, STORES);
 const rounds = parseIntegerOption("rounds", values.rounds);
 const scale = Number(values.scale);
 if (!Number.isFinite(scale) || scale <= 0) exitWithUsageError(`--scale is "${values.scale}": use a number above 0`);
@@ -56,13 +56,6 @@ try {
   for (const store of stores) console.log(`\n${markdownTable(await compare(store))}`);
 } finally {
   await postgres?.stop();
-}
-
-function parseList<Name extends string>(option: string, text: string, names: readonly Name[]): Name[] {
-  const parse = (name: string): Name =>
-    names.find((each) => each === name) ??
-    exitWithUsageError(`--${option} has "${name}": use some of ${names.join(",")}`);
-  return text.split(",").map(parse);
 }
 
 function subjectsOf(store: Store, load: LoadName): Subject[] {

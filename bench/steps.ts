@@ -7,7 +7,7 @@ import { availableParallelism, loadavg } from "node:os";
 import { parseArgs } from "node:util";
 import { POSTGRES, PostgresServer } from "../test/support/postgres-server.ts";
 import { missing, versionOf } from "../test/support/programs.ts";
-import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
+import { exitWithUsageError, parseIntegerOption, parseListOption } from "./command-line.ts";
 import { createDatabase, type Database } from "./postgres/database.ts";
 import { measureLongTask } from "./steps/long-task.ts";
 import { measureSleeping } from "./steps/sleeping.ts";
@@ -30,8 +30,8 @@ const sleeping = parseIntegerOption("sleeping", values.sleeping);
 if (values.only.split(",").includes("workflows")) {
   exitWithUsageError('"workflows" is a separate benchmark: run npm run bench -- workflows');
 }
-const only = parseList("only", values.only, PARTS);
-const stores = parseList("stores", values.stores, STORES);
+const only = parseListOption("only", values.only, PARTS);
+const stores = parseListOption("stores", values.stores, STORES);
 const missingProgram = missing(POSTGRES);
 if (missingProgram !== false) exitWithUsageError(missingProgram);
 
@@ -49,14 +49,6 @@ try {
 }
 console.log(`\n${misses.length === 0 ? "All targets were met." : `Missed:\n${misses.join("\n")}`}`);
 if (values.check && misses.length > 0) process.exitCode = 1;
-
-function parseList(option: string, text: string, allowed: readonly string[]): readonly string[] {
-  const list = text.split(",");
-  if (list.some((name) => !allowed.includes(name))) {
-    exitWithUsageError(`--${option} is "${text}": use some of ${allowed.join(",")}`);
-  }
-  return list;
-}
 
 function newDatabase(): Promise<Database> {
   return createDatabase(admin, server.connectionString);
