@@ -15,7 +15,7 @@ export function releasedSql(schema: Schema, from: number, to: number): string {
     [recorded.id, schema.id],
     [`$name$${recorded.name}$name$`, `$name$${schema.name}$name$`],
     [recorded.channel, schema.channel],
-    ...[0n, 1n, 2n].map((n) => [String(recorded.writeLock + n), String(schema.writeLock + n)] as const),
+    ...[0n, 1n, 2n, 4n].map((n) => [String(recorded.writeLock + n), String(schema.writeLock + n)] as const),
   ]);
   return Array.from({ length: to - from }, (_, at) => {
     const [file = ""] = globSync(`*/migrations/${from + at + 1}.sql`, { cwd: FIXTURES });

@@ -12,6 +12,8 @@ import { nodeClock } from "../../../src/shared/node/clock.ts";
 import { nodeRandom } from "../../../src/shared/node/random.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
+import { open } from "./clients.ts";
+import { traffic } from "./routing-support.ts";
 
 const LIMIT = { timeoutMs: 60_000 };
 const lease = fc.constantFrom(1n, 2n, -3n, 9_007_199_254_740_993n);
@@ -58,6 +60,30 @@ const creation = fc
 const batchOfCreations = fc
   .array(creation, { minLength: 1, maxLength: 3 })
   .map((success) => ["txn", { compare: [], success, failure: [] }]);
+
+/** Most pairs of these can share a statement, and many touch the same keys. None fails on the server. */
+function concurrentWrite() {
+  const name = fc.constantFrom(...KEYS, ..."bcdefghijklmnopqrstuvwxy".split(""));
+  const read = fc
+    .tuple(name, fc.constantFrom("", "\0", "m"), fc.constantFrom({}, { limit: 1, sortOrder: 2, sortTarget: 2 }))
+    .map(([start, end, options]) => getOp(start, { rangeEnd: end, ...options }));
+  const write = fc
+    .tuple(name, fc.constantFrom("put", "put", "deleteRange"), fc.constantFrom(0n, -3n), fc.boolean())
+    .map(([target, type, id, prevKv]) => {
+      const { request } = type === "put" ? putOp(target, `${id}`, id) : deleteOp(target);
+      return { type, request: { ...request, prevKv } };
+    });
+  const condition = fc.oneof(
+    fc.tuple(name, fc.constantFrom(0, 1, 2)).map(([target, version]) => comparison(target, { version })),
+    name.map((target) => isAbsent(target)),
+    name.map((start) => isAbsent(start, `${start}~`)),
+  );
+  const compare = fc.array(condition, { maxLength: 1 });
+  const branch = fc.array(fc.oneof(read, write), { maxLength: 2 });
+  const nested = fc.record({ compare, success: branch, failure: branch }).map((request) => ({ type: "txn", request }));
+  const op = fc.oneof(read, read, write, nested);
+  return fc.record({ compare, success: fc.tuple(op, write, op), failure: branch });
+}
 
 /** Removes what legitimately differs between the stores, and the classes of their records. */
 function comparable(value) {
@@ -124,6 +150,29 @@ describe("the PostgreSQL store", { skip: missing(POSTGRES) }, () => {
       },
     );
     await fc.assert(property, { numRuns: Number(process.env["QUORATE_TEST_RUNS"] ?? 15), endOnFailure: true });
+  });
+
+  test("gives writes that share a statement the results, revisions and events that they have in sequence", async (t) => {
+    const seen = traffic(t);
+    const property = fc.property(fc.array(concurrentWrite(), { minLength: 300, maxLength: 300 }), async (requests) => {
+      // With one connection, writes are sent in the order of their calls.
+      await using q = await open(server.connectionString, { maxConnections: 1 });
+      await using model = new MemoryStore(new MemoryServer(nodeClock), { clock: nodeClock, random: nodeRandom() });
+      using _keepAlive = setInterval(() => undefined, 1_000);
+      for (const store of [q.store, model]) await store.grantLease(600, -3n);
+      seen.statements.length = 0;
+      const outcomes = await Promise.all(requests.map((request) => outcomeOf(q.store, ["txn", request])));
+      assert.ok(seen.statements.filter((text) => text.includes(".write_shared(")).length >= 15);
+      for (const [at, request] of requests.entries()) {
+        const expected = await outcomeOf(model, ["txn", request]);
+        assert.deepEqual({ request, outcome: outcomes[at] }, { request, outcome: expected });
+      }
+      const last = await model.put({ key: "end", value: "", lease: 0n }, LIMIT);
+      await q.kv.put("end", "", LIMIT);
+      const events = async (store) => (await history(store, last.header.revision)).flatMap((batch) => batch.events);
+      assert.deepEqual(await events(q.store), await events(model));
+    });
+    await fc.assert(property, { numRuns: Number(process.env["QUORATE_TEST_RUNS"] ?? 2), endOnFailure: true });
   });
 
   for (const { kind, write, numRuns } of [

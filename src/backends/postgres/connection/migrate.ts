@@ -24,6 +24,7 @@ const DRAWBACKS: Readonly<Record<number, string>> = {
   4: "lacks the function inspect_task_key",
   5: "notifies every client of every task",
   6: "has slower conditional writes",
+  7: "has slower concurrent writes",
 };
 
 export interface Connecting {

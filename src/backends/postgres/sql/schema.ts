@@ -39,7 +39,7 @@ export function schemaNamed(name: string): Schema {
     channel: `quorate_${digest.toString("hex", 0, 12)}`,
     hintChannel: `quorate_${digest.toString("hex", 0, 12)}_hints`,
     writeLock,
-    // Compaction uses the key in between.
+    // Compaction uses the key in between, and shared writes the one after these.
     upgradeLock: writeLock + 2n,
     indexLock: writeLock + 3n,
   };
@@ -54,6 +54,7 @@ export const RAISED = {
   keyNotFound: "QR005",
   compacted: "QR006",
   futureRevision: "QR007",
+  responseTooLarge: "QR008",
 } as const;
 
 /** The SQLSTATE of a write to a sealed schema. */

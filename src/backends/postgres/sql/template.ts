@@ -28,6 +28,7 @@ export function renderSql(path: string, { id, channel, writeLock }: Schema): str
     channel,
     write_lock: writeLock,
     compaction_lock: writeLock + 1n,
+    shared_write_lock: writeLock + 4n,
     pinned_plans: PINNED_PLANS,
     use_read_committed: USE_READ_COMMITTED,
     finished_task_key: KEY_PATTERNS.finishedTask,

@@ -14,16 +14,31 @@ interface Outcomes {
   readonly counts: Float64Array;
   readonly kvs: Map<number, KeyValue[]>;
   readonly later: Map<number, readonly WatchEvent[]>;
-  hasDeleted: boolean;
+  /** By the index of the root. */
+  readonly hasDeleted: boolean[];
+}
+
+export interface RootResult {
+  readonly result: TxnResult;
+  /** The store's revision after this transaction. */
+  readonly revision: number;
 }
 
 /** @param revision the store's revision after the transaction */
 export function txnResult(plan: Plan, body: Reader, revision: number): TxnResult {
+  const [only] = rootResults(plan, body, revision);
+  assert(only !== undefined, "a plan has no transaction");
+  return only.result;
+}
+
+/** @param lastRevision the store's revision after all the plan's transactions */
+export function rootResults(plan: Plan, body: Reader, lastRevision: number): RootResult[] {
   const branches = body.bytes(BYTES_PER_BOOLEAN * (2 * plan.txnCount + 1));
   const isTaken = (branch: number): boolean => branches[BYTES_PER_BOOLEAN * branch - 1] === 1;
   const { counts, kvs, later, hasDeleted } = readOutcomes(plan, body);
-  // As in etcd, the operations before the first change report the previous revision.
-  let current = hasDeleted || plan.putBranches.some(isTaken) ? revision - 1 : revision;
+  const hasChanged = plan.roots.map(({ putBranches }, at) => hasDeleted[at] === true || putBranches.some(isTaken));
+  let revision = lastRevision - hasChanged.filter(Boolean).length;
+  let current = revision;
   let txns = 0;
   let operations = 0;
 
@@ -57,13 +72,18 @@ export function txnResult(plan: Plan, body: Reader, revision: number): TxnResult
     if (!succeeded) success.forEach(skip);
     return { succeeded, responses };
   };
-  return resultOf(plan.request);
+  return plan.roots.map(({ request }, at) => {
+    // As in etcd, the operations before the first change report the previous revision.
+    current = revision;
+    if (hasChanged[at] === true) revision++;
+    return { result: resultOf(request), revision };
+  });
 }
 
 /** Each record is a tag and the index of its entry, followed by data that depends on the tag. */
-function readOutcomes({ operations }: Plan, body: Reader): Outcomes {
+function readOutcomes({ roots, operations }: Plan, body: Reader): Outcomes {
   const counts = new Float64Array(operations.length);
-  const outcomes: Outcomes = { counts, kvs: new Map(), later: new Map(), hasDeleted: false };
+  const outcomes: Outcomes = { counts, kvs: new Map(), later: new Map(), hasDeleted: [] };
   while (body.hasMore) {
     const tag = body.byte();
     const operation = operations[body.int() - 1];
@@ -77,7 +97,7 @@ function readOutcomes({ operations }: Plan, body: Reader): Outcomes {
       outcomes.later.set(operation, decodeEvents([body.bytes(body.int())]));
     } else {
       counts[operation] = (counts[operation] ?? 0) + 1;
-      outcomes.hasDeleted ||= tag !== TAG.replaced;
+      if (tag !== TAG.replaced) outcomes.hasDeleted[roots.findIndex(({ end }) => operation < end)] = true;
       if (tag === TAG.deleted) continue;
       const previous = outcomes.kvs.get(operation);
       if (previous === undefined) outcomes.kvs.set(operation, [body.kv()]);

@@ -8,13 +8,14 @@
 
 -- An event is its position in the request, the new version of the key, and the previous version if there is one.
 -- A log row has at most 1 MiB, plus one event. Unless the write is routed, this also broadcasts the rows' prefixes.
+-- Without "new_revision", each event is logged at its own, which it has at byte 21.
 CREATE OR REPLACE FUNCTION @schema@.append_log(new_revision bigint, prefixes bytea[], new_events bytea[]) RETURNS void
 LANGUAGE plpgsql AS $$
 DECLARE
   payload text;
   ignored text;
 BEGIN
-  IF pg_column_size(new_events) <= (1 << 20) THEN
+  IF new_revision IS NOT NULL AND pg_column_size(new_events) <= (1 << 20) THEN
     WITH logged AS (
       INSERT INTO @schema@.log (revision, event_count, prefix, part, events)
       SELECT new_revision, count(*), e.prefix, 0, string_agg(e.event, '')
@@ -24,10 +25,11 @@ BEGIN
   ELSE
     WITH logged AS (
       INSERT INTO @schema@.log (revision, event_count, prefix, part, events)
-      SELECT new_revision, count(*), e.prefix, e.part, string_agg(e.event, '')
-      FROM (SELECT *, sum(length(event)) OVER (ROWS UNBOUNDED PRECEDING) / (1 << 20) AS part
+      SELECT e.revision, count(*), e.prefix, e.part, string_agg(e.event, '')
+      FROM (SELECT *, sum(length(event)) OVER (ROWS UNBOUNDED PRECEDING) / (1 << 20) AS part,
+          coalesce(new_revision, ('x' || encode(substr(event, 21, 8), 'hex'))::bit(64)::bigint) AS revision
         FROM (SELECT unnest(prefixes) AS prefix, unnest(new_events) AS event) listed) e
-      GROUP BY e.prefix, e.part RETURNING prefix)
+      GROUP BY e.revision, e.prefix, e.part RETURNING prefix)
     SELECT string_agg(encode(prefix, 'hex'), ' ') INTO payload FROM logged;
   END IF;
   IF current_setting('quorate.is_routed', true) = 'on' THEN RETURN; END IF;
@@ -49,13 +51,17 @@ BEGIN
     THEN pg_notify('@channel@', CASE WHEN length(payload) < 7000 THEN payload ELSE '' END)::text END;
 END $$;
 
+-- If the root has several transactions, each is a write with a revision of its own (shared-write.sql).
 CREATE OR REPLACE FUNCTION @schema@.apply(parents int[], steps int[], branches int[], keys bytea[], ends bytea[],
   vals bytea[], flags int[], numbers bigint[], extras bigint[], seen bigint, OUT cluster_id bigint, OUT revision bigint,
   OUT result bytea)
 LANGUAGE plpgsql @pinned_plans@ SET lock_timeout = '4s' AS $$
 DECLARE
   head record;
+  -- The revision of all events, or null if there are several writes.
   next bigint;
+  -- The revision of each branch's events. The root has the last one.
+  nexts bigint[];
   failed int[];
   taken bool[];
   first int;
@@ -64,7 +70,7 @@ DECLARE
   prefixes bytea[];
   events bytea[];
   -- The bytes that all events of a step have in common.
-  revisions bytea;
+  common bytea;
   ignored text;
 BEGIN
   ignored := pg_advisory_xact_lock(@write_lock@);
@@ -91,6 +97,12 @@ BEGIN
   FOR txn IN 1 .. cardinality(parents) LOOP
     taken[2 * txn + (txn = ANY (failed) IS TRUE)::int] := taken[parents[txn]];
   END LOOP;
+  IF 1 = ANY (parents[2:]) THEN
+    nexts := @schema@.assign_revisions(next, taken, parents, steps, branches, keys);
+    next := NULL;
+  ELSE
+    nexts := array_fill(next, ARRAY[cardinality(taken)]);
+  END IF;
   result := substring(array_send(taken) FROM 21);
   FOR step IN 2 .. cardinality(steps) / 3 - 1 LOOP
     first := last + 1;
@@ -98,16 +110,16 @@ BEGIN
     CONTINUE WHEN NOT taken[steps[3 * step + 3]];
     CASE steps[3 * step + 1]
     WHEN 6 THEN -- insert
-      revisions := int8send(next) || int8send(next) || int8send(1);
+      common := int8send(1);
       WITH put AS MATERIALIZED (
-        SELECT key, value, p.flags, lease
+        SELECT key, value, p.flags, lease, nexts[p.branch] AS created, int8send(nexts[p.branch]) AS encoded
         FROM (SELECT unnest(branches[first:last]) AS branch, unnest(keys[first:last]) AS key, unnest(vals[first:last]) AS value,
           unnest(flags[first:last]) AS flags, unnest(numbers[first:last]) AS lease) p
         WHERE taken[p.branch]),
-      inserted AS (INSERT INTO @schema@.kv SELECT key, next, next, 1, lease, value FROM put)
+      inserted AS (INSERT INTO @schema@.kv SELECT key, created, created, 1, lease, value FROM put)
       SELECT array_agg(@schema@.log_prefix(key)) AS prefixes,
-        array_agg(int8send((put.flags >> 3)::bigint << 32 | length(key)) || int4send(length(value)) || revisions
-          || int8send(lease) || key || value) AS events,
+        array_agg(int8send((put.flags >> 3)::bigint << 32 | length(key)) || int4send(length(value)) || encoded || encoded
+          || common || int8send(lease) || key || value) AS events,
         array_agg(lease) FILTER (WHERE lease <> 0) AS leases
       INTO done FROM put;
       IF done.leases IS NOT NULL THEN
@@ -119,7 +131,7 @@ BEGIN
       events := events || done.events;
     WHEN 4 THEN -- put
       WITH put AS MATERIALIZED (
-        SELECT p.i, p.flags, p.key, coalesce(old.create_revision, next) AS created,
+        SELECT p.i, p.flags, p.key, coalesce(old.create_revision, nexts[p.branch]) AS created, nexts[p.branch] AS modified,
           coalesce(old.version, 0) + 1 AS version,
           CASE WHEN p.flags & 4 = 0 THEN p.lease ELSE coalesce(old.lease, 0) END AS lease,
           CASE WHEN p.flags & 2 = 0 THEN p.value ELSE coalesce(old.value, '') END AS value,
@@ -127,11 +139,11 @@ BEGIN
         FROM (SELECT unnest(branches[first:last]) AS branch, unnest(keys[first:last]) AS key, unnest(vals[first:last]) AS value,
           unnest(flags[first:last]) AS flags, unnest(numbers[first:last]) AS lease, generate_series(first, last) AS i) p
         LEFT JOIN @schema@.kv old ON old.key = p.key WHERE taken[p.branch]),
-      inserted AS (INSERT INTO @schema@.kv SELECT key, created, next, version, lease, value FROM put WHERE version = 1),
-      updated AS (UPDATE @schema@.kv SET mod_revision = next, version = put.version, lease = put.lease, value = put.value
+      inserted AS (INSERT INTO @schema@.kv SELECT key, created, modified, version, lease, value FROM put WHERE version = 1),
+      updated AS (UPDATE @schema@.kv SET mod_revision = modified, version = put.version, lease = put.lease, value = put.value
         FROM put WHERE put.version > 1 AND kv.key BETWEEN put.key AND put.key)
       SELECT array_agg(@schema@.log_prefix(key)) AS prefixes,
-        array_agg(int4send(put.flags >> 3) || @schema@.encode_kv(key, created, next, version, lease, value)
+        array_agg(int4send(put.flags >> 3) || @schema@.encode_kv(key, created, modified, version, lease, value)
           || coalesce(previous, '')) AS events,
         array_agg(lease) FILTER (WHERE lease <> 0) AS leases,
         string_agg('P'::bytea || int4send(i) || previous, '') FILTER (WHERE put.flags & 1 <> 0) AS result,
@@ -147,16 +159,17 @@ BEGIN
       events := events || done.events;
       result := result || coalesce(done.result, '');
     WHEN 7 THEN -- deleteKey
-      revisions := int4send(0) || int8send(0) || int8send(next) || int8send(0) || int8send(0);
+      common := int8send(0) || int8send(0);
       WITH deleted AS (
         DELETE FROM @schema@.kv
         USING (SELECT unnest(branches[first:last]) AS branch, unnest(keys[first:last]) AS start,
           unnest(flags[first:last]) AS flags, generate_series(first, last) AS i) d
         WHERE taken[d.branch] AND kv.key BETWEEN d.start AND d.start
-        RETURNING d.i, d.flags, key, lease, create_revision,
+        RETURNING d.i, d.flags, d.branch, key, lease, create_revision,
           @schema@.encode_kv(key, create_revision, mod_revision, version, lease, value) AS previous)
       SELECT array_agg(@schema@.log_prefix(key)) AS prefixes,
-        array_agg(int8send((deleted.flags >> 3)::bigint << 32 | length(key)) || revisions || key || previous) AS events,
+        array_agg(int8send((deleted.flags >> 3)::bigint << 32 | length(key)) || substr(common, 5) || int8send(nexts[branch])
+          || common || key || previous) AS events,
         NULL::bigint[] AS leases,
         string_agg(CASE WHEN deleted.flags & 1 = 0 THEN 'D'::bytea || int4send(i)
           ELSE 'E'::bytea || int4send(i) || previous END, '') AS result,
@@ -168,7 +181,7 @@ BEGIN
       events := events || done.events;
       result := result || coalesce(done.result, '');
     WHEN 5 THEN -- deleteRange
-      revisions := int4send(0) || int8send(0) || int8send(next) || int8send(0) || int8send(0);
+      common := int4send(0) || int8send(0) || int8send(next) || int8send(0) || int8send(0);
       WITH deleted AS (
         DELETE FROM @schema@.kv
         USING (SELECT unnest(branches[first:last]) AS branch, unnest(keys[first:last]) AS start,
@@ -177,7 +190,7 @@ BEGIN
         RETURNING d.i, d.flags, key, lease, create_revision,
           @schema@.encode_kv(key, create_revision, mod_revision, version, lease, value) AS previous)
       SELECT array_agg(@schema@.log_prefix(key)) AS prefixes,
-        array_agg(int8send((deleted.flags >> 3)::bigint << 32 | length(key)) || revisions || key || previous) AS events,
+        array_agg(int8send((deleted.flags >> 3)::bigint << 32 | length(key)) || common || key || previous) AS events,
         NULL::bigint[] AS leases,
         string_agg(CASE WHEN deleted.flags & 1 = 0 THEN 'D'::bytea || int4send(i)
           ELSE 'E'::bytea || int4send(i) || previous END, '') AS result,
@@ -200,7 +213,7 @@ BEGIN
   IF events IS NULL THEN
     revision := head.revision;
   ELSE
-    revision := next;
+    revision := nexts[1];
     ignored := @schema@.append_log(next, prefixes, events);
   END IF;
 END $$;

@@ -68,7 +68,7 @@ BEGIN
     WHERE datname = current_database() AND wait_event = 'ClientWrite'
       AND state_change < clock_timestamp() - stalled_ms * interval '1ms'
       AND (query = 'LISTEN @channel@' OR replace(query, $id$@schema@.$id$, '@')
-        ~ '^(SELECT|CALL) @(read|changes|write|write_within|write_routed|write_flat|set_interests|lease_state|read_inbox|read_inbox_tasks)[(]')
+        ~ '^(SELECT|CALL) @(read|changes|write|write_within|write_routed|write_flat|write_shared|set_interests|lease_state|read_inbox|read_inbox_tasks)[(]')
   LOOP
     BEGIN
       IF pg_terminate_backend(stalled) THEN response := response || int4send(stalled); END IF;
