@@ -142,8 +142,12 @@ test("a call that gives up in a shared request fails alone, and its error says w
   const [a] = world.three(HOUR);
   const limiters = Array.from({ length: 8 }, (_, at) => new RateLimiter(a.store, `u${at}`, HOUR));
   await world.runUntil(Promise.all(limiters.map((limiter) => limiter.acquire())));
-  const timeouts = [50, 50, 0.5, 1.7, 50, 50, 50, 50];
-  const calls = limiters.map((limiter, at) => new Outcome(limiter.tryAcquire({ timeoutMs: timeouts[at] as number })));
+  const calls: Outcome<boolean>[] = [];
+  for (const [at, timeoutMs] of [50, 50, 0.5, 1.5, 50, 50, 50, 50].entries()) {
+    calls.push(new Outcome((limiters[at] as RateLimiter).tryAcquire({ timeoutMs })));
+    // The first two are sent at once, and the others when a response arrives.
+    if (at < 2) await world.advance(0.01);
+  }
   await world.advance(100);
   const results = calls.map(({ value, code }, at) => `${value ?? code} ${countOf(world, `u${at}`)}`);
   assert.deepEqual(

@@ -64,6 +64,7 @@ class SharedRequests {
   readonly #store: Store;
   readonly #waiting: Part[] = [];
   #timer: Scheduled | null = null;
+  #isScheduled = false;
   #inFlight = 0;
 
   constructor(store: Store) {
@@ -74,7 +75,7 @@ class SharedRequests {
     const { key, txn, ctx, caller } = request;
     const part: Part = { key, txn, ctx, caller, done: Promise.withResolvers(), inTrace: currentTrace(), sent: "no" };
     this.#waiting.push(part);
-    if (this.#inFlight < DIRECT_REQUESTS) this.#flush();
+    if (this.#inFlight < DIRECT_REQUESTS) this.#scheduleFlush("afterEvent");
     else this.#timer ??= this.#store.clock.after(MAX_WAIT_MS, () => this.#flush());
     try {
       return await ctx.race(part.done.promise);
@@ -83,6 +84,15 @@ class SharedRequests {
       if (part.sent === "alone") return await part.done.promise;
       throw outcomeUnknown(ctx.what, error as Error);
     }
+  }
+
+  #scheduleFlush(when: "afterEvent" | "soon"): void {
+    if (this.#isScheduled) return;
+    this.#isScheduled = true;
+    this.#store.clock[when](() => {
+      this.#isScheduled = false;
+      this.#flush();
+    });
   }
 
   #flush(): void {
@@ -117,7 +127,8 @@ class SharedRequests {
       }
     } finally {
       this.#inFlight -= 1;
-      if (this.#waiting.length > 0) this.#flush();
+      // The callers of a shared request often call again at once. Waiting for them keeps them in one batch.
+      if (!isAlone || this.#waiting.length > 0) this.#scheduleFlush("soon");
     }
   }
 
