@@ -91,6 +91,19 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       assert.deepEqual([await limiter.tryAcquire(), await limiter.tryAcquire()], [true, false]);
     },
   },
+  "rate-limiter-pause": {
+    async write({ q, name }) {
+      const limiter = q.rateLimiter(name, { limit: 10, windowMs: HOUR_MS });
+      await limiter.acquire({ cost: 7 });
+      await limiter.pause(HOUR_MS);
+    },
+    async resume({ q, name, hasLeases }) {
+      const limiter = q.rateLimiter(name, { limit: 10, windowMs: HOUR_MS });
+      assert.equal((await limiter.status()).paused, hasLeases);
+      await limiter.resume();
+      assert.equal((await limiter.status()).remaining, hasLeases ? 3 : 10);
+    },
+  },
   "per-writer-counter": {
     async write({ api, q, name }) {
       await q.counter(name).add(1);
