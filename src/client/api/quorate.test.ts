@@ -154,7 +154,8 @@ test("an expired timeout is reported as TIMEOUT, not as ABORTED", async () => {
   const { q, store } = client();
   const limiter = q.rateLimiter("r", { limit: 5, windowMs: 60_000 });
   await world.runUntil(limiter.tryAcquire());
-  // The rate limiter reads the window, and then the cluster becomes unreachable.
+  await world.advance(1_000);
+  // The idle rate limiter reads the window, and then the cluster becomes unreachable.
   let messages = 0;
   store.faults.latencyMs = () => {
     messages += 1;
