@@ -82,6 +82,7 @@ test("the tarball holds the package's files and licences, and no tests", () => {
   assert.deepEqual(paths.filter((path) => !belongs(path)).sort(), [
     "docs/internals/http-protocol.md",
     "examples/move-bullmq-jobs.js",
+    "examples/recipes/stores.ts",
   ]);
   for (const rules of ["alerts", "alerts-overdue", "alerts-store"])
     assert.ok(paths.includes(`deploy/monitoring/${rules}.yaml`));
