@@ -39,12 +39,11 @@ console.log(ledger.write("paid by two", lock.fence));
 console.log(ledger.write("paid by one", lost.fence));
 checkEqual("the ledger", ledger.entries, ["paid by one", "paid by two"]);
 
-await two.guard(lock).put("state", "paid by two");
-await one
-  .guard(lost)
-  .put("state", "paid by one")
-  .catch((error: unknown) => console.log("the guarded write was rejected:", codeOf(error)));
-checkEqual("the guarded key", (await two.kv.get("state"))?.value, "paid by two");
+await two.kv.put("state", "paid by two", { lock });
+await one.kv
+  .put("state", "paid by one", { lock: lost })
+  .catch((error: unknown) => console.log("the fenced write was rejected:", codeOf(error)));
+checkEqual("the fenced key", (await two.kv.get("state"))?.value, "paid by two");
 
 const isFree = (await one.lock(name).tryAcquire()) !== null;
 console.log("free while two holds it:", isFree);

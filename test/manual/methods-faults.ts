@@ -61,7 +61,6 @@ export const FAULTS: readonly Fault[] = [
     name: "guard-not-checked",
     demo: "locks",
     patches: [
-      { file: "src/client/coordination/guard.ts", text: "if (!canGuard(hold)) hold.assertHeld();", replacement: ";" },
       {
         file: "src/client/session/fenced-write.ts",
         text: "if (!canGuard(hold)) throw fenced(hold.what);",
@@ -73,7 +72,7 @@ export const FAULTS: readonly Fault[] = [
         replacement: "{ compare: [], success,",
       },
     ],
-    error: /^the guarded key: got 'paid by one'/,
+    error: /^the fenced key: got 'paid by one'/,
   },
   fault(
     "redis",

@@ -29,7 +29,7 @@ const operations = {
     return total;
   },
   async statements(this: void, books: Books, { partition, fence, accounts }: StatementRun): Promise<void> {
-    // The partition's lock is in the cluster, so q.guard() cannot protect this store. Check the fencing token here.
+    // The partition's lock is in the cluster, so { lock } cannot protect this store. Check the fencing token here.
     const highest = ((await books.get(`fence/${partition}`)) ?? "0") as string;
     if (BigInt(fence) < BigInt(highest)) throw new Error(`partition ${partition} has a later owner`);
     await books.put(`fence/${partition}`, fence);

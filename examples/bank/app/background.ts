@@ -45,7 +45,7 @@ export function audit(q: Quorate, services: Services, name: string, stop: AbortS
           const total = await q.transaction(sum, { ...OPTIONS, signal });
           const report = `${name} counted ${total} of ${TOTAL} at ${new Date().toISOString()}`;
           if (total !== TOTAL) console.error(`wrong total: ${report}`);
-          await q.guard(leadership).put(total === TOTAL ? "audit/passed" : "audit/failed", report);
+          await q.kv.put(total === TOTAL ? "audit/passed" : "audit/failed", report, { lock: leadership });
         } catch (error) {
           // keepLeading() handles an outage of the cluster. An outage of a service aborts the transaction.
           if (!hasCode(error, "TRANSACTION_ABORTED")) throw error;

@@ -15,7 +15,7 @@ async function place(order: string): Promise<number> {
   const mine = owned.get(orders.partitionOf(order));
   if (mine === undefined || mine.signal.aborted) return 421;
   mine.placed.add(order);
-  await q.guard(mine.hold).put(`orders/${mine.partition}`, [...mine.placed].join(" "));
+  await q.kv.put(`orders/${mine.partition}`, [...mine.placed].join(" "), { lock: mine.hold });
   return 204;
 }
 
