@@ -18,6 +18,7 @@ const programs = [
   "steps",
   "workflows",
   "features",
+  "coordination",
   "scale-out",
   "instances",
   "replica",
