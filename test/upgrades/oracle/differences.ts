@@ -38,6 +38,37 @@ function missed({ older, newer }: Difference): number {
 }
 
 export const INTENDED: readonly Intended[] = [
+  // Workflows
+  {
+    part: "workflows",
+    scenario: /onCancel/,
+    fact: /cancel|erase|submit/,
+    older: /^(step \S+ .*that is skipped with a warning: .*\n?)+$/,
+    newer: /succeeds$/,
+    holds: ({ older, newer }) => older.replaceAll("succeeds, succeeds", "succeeds") === newer,
+    changelog: "A loop must register its cleanup in each round.",
+    plan: '{"script":[{"kind":"onCancel","label":1,"name":"undo"},{"kind":"loop","label":2,"count":2,"body":[{"kind":"step","label":3,"name":"do"},{"kind":"try","label":4,"body":[{"kind":"step","label":5,"name":"n5","fails":"always","error":"nonRetryable"}],"recovery":[]},{"kind":"sleep","label":6,"name":"n6","ms":2500},{"kind":"step","label":7,"name":"undo"}]}],"calls":[{"label":1,"after":6,"isRepeated":true,"delayMs":1000,"actions":["order.cancel()"]}]}',
+  },
+  {
+    part: "workflows",
+    scenario: /t\.settled\(/,
+    // Any action that keeps the parent from running can cause it.
+    fact: /^/,
+    older: /^(race of \S+ with a late group: settled\n)+(task w.*\n?)+$/,
+    newer: /^(race of \S+ with a late group: timeLimit\n)+task /,
+    holds: ({ older, newer }) => older.replaceAll("settled", "timeLimit").replaceAll("member 0", "member 1") === newer,
+    changelog: "A group that ends after its time limit loses the race",
+    plan: '{"script":[{"kind":"later","label":1,"first":{"kind":"sleep","label":2,"name":"timeLimit","ms":500},"body":[{"kind":"call","label":3,"name":"add","script":[{"kind":"sleep","label":4,"name":"work","ms":900}]},{"kind":"step","label":5,"name":"render","ms":1200},{"kind":"race","label":6,"branches":[[{"kind":"call","label":7,"name":"settled","script":[]}],[{"kind":"sleep","label":8,"name":"timeLimit"}]]}]}]}',
+  },
+  {
+    part: "workflows",
+    scenario: /unique: "(finished|replace)"/,
+    fact: /^orders\.submit/,
+    older: /^(start of again\S+: beside w\d\n)*(start of again\S+ before the end of: w\d\n?)+$/,
+    newer: /^(start of again\S+: alone\n)*(start of again\S+ before the end of: \(none\)\n?)+$/,
+    changelog: "A task with a unique key starts only when the key's former holders have ended.",
+    plan: '{"script":[{"kind":"step","label":0,"name":"do","ms":1500}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["worker.stall(3 s)","order.cancel()","orders.submit()"]}],"unique":"finished","workers":2}',
+  },
   // Short waits: `older` is without them.
   {
     part: "short waits",
@@ -86,6 +117,16 @@ export const INTENDED: readonly Intended[] = [
     newer: "result: true",
     changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","order.cancel()"]}]}',
+  },
+  // The holder's stalled worker has yet to end it, so the successor waits, and a child's step ends meanwhile.
+  {
+    part: "short waits",
+    scenario: /unique: "(finished|replace)".*worker\.stall/s,
+    fact: /^orders\.submit(All)?\(\) during a short wait$/,
+    older: /^start of again\S+: beside w0$/,
+    newer: /^start of again\S+: alone$/,
+    changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
+    plan: '{"script":[{"kind":"call","label":3,"name":"group","script":[{"kind":"step","label":0,"name":"do","ms":1500}]}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["worker.stall(3 s)","order.cancel()","orders.submit()"]}],"unique":"finished","workers":2}',
   },
 ];
 

@@ -16,6 +16,12 @@ export interface Operator {
   /** Submits the workflow again, with its labels and its unique key. */
   submit(options?: { id: string }): Promise<unknown>;
   submitAll(): Promise<unknown>;
+  /** Adds an item to the customer's digest. */
+  collect(): Promise<unknown>;
+  /** Drains the first worker of the workflows, and starts another after a while. */
+  restart(downMs: number): Promise<void>;
+  /** Holds back the timers and responses of the process that has last run the first workflow. Returns at once. */
+  stall(ms: number): void;
   sleep(ms: number): Promise<void>;
 }
 
@@ -23,7 +29,7 @@ export interface Operator {
 export const labels = { customer: "even" };
 const UNFINISHED = ["blocked", "waiting", "running"] as const;
 
-const actions = {
+const common = {
   "order.cancel()": ({ order }) => order.cancel(),
   "order.cancel({ keepSteps })": ({ order }) => order.cancel({ keepSteps: true }),
   "order.cancel({ allDescendants })": ({ order }) => order.cancel({ allDescendants: true }),
@@ -62,8 +68,25 @@ const actions = {
   "sleep(3 s)": (operator) => operator.sleep(3_000),
 } satisfies Record<string, (operator: Operator) => Promise<unknown>>;
 
-export type Action = keyof typeof actions;
-export const ACTIONS: Record<Action, (operator: Operator) => Promise<unknown>> = actions;
+/** Only a feature draws these. */
+const special = {
+  "worker.restart(3 s)": (operator) => operator.restart(3_000),
+  "worker.stall(3 s)": async (operator) => operator.stall(3_000),
+  "orders.setLimits({ paused for 3 s })": ({ q, orders }) =>
+    orders.setLimits(labels.customer, { pausedUntil: q.store.clock.wallClock() + 3_000 }),
+  "orders.setLimits({ concurrency })": ({ orders }) => orders.setLimits(labels.customer, { concurrency: 2 }),
+  "orders.cancelAll({ key })": ({ orders }) => orders.cancelAll({ key: labels.customer }),
+  "orders.cancelAll({ failed, keepSteps })": ({ orders }) => orders.cancelAll({ state: "failed", keepSteps: true }),
+  "orders.retryFailed({ limit })": ({ orders }) => orders.retryFailed({ limit: 1 }),
+  "order.retry({ keepCheckpoint })": ({ order }) => order.retry({ keepCheckpoint: true }),
+  "orders.retryFailed({ no checkpoint })": ({ orders }) => orders.retryFailed({ keepCheckpoint: false }),
+  "digests.collect()": (operator) => operator.collect(),
+  "tasks.erase({ labels })": ({ q }) => q.tasks.erase({ labels, waitMs: 5_000 }),
+} satisfies Record<string, (operator: Operator) => Promise<unknown>>;
+
+export type Action = keyof typeof common | keyof typeof special;
+export const ACTIONS: Record<Action, (operator: Operator) => Promise<unknown>> = { ...common, ...special };
+export const COMMON_ACTIONS = Object.keys(common) as Action[];
 
 /** Whether an action is called on a task, on its type, or on all types. */
 export function addresses(action: Action, { order, task }: Operator, { type, id }: TaskName): boolean {

@@ -1,14 +1,15 @@
 /** Runs a scenario on one version, through its public API, on a store in memory and in virtual time. */
 
-import { runInThisContext } from "node:vm";
 import { crc32 } from "node:zlib";
-import type { Quorate, RunningTask, TaskHandle } from "../../../../src/index.ts";
+import type { Quorate, TaskHandle } from "../../../../src/index.ts";
 import { type Instruction, instructionsIn, type TypeName } from "../../../../src/simulator/cluster/steps/script.ts";
 import { defineErrors } from "../../../workflows/generated/errors.ts";
 import { ACTIONS, addresses, labels, type Operator } from "./actions.ts";
+import { readFinalState } from "./final-state.ts";
+import { Fleet } from "./fleet.ts";
 import { Journal, type Observation, type TaskName } from "./journal.ts";
-import { EFFECTS, groupName, type Host, type Input, Probe } from "./probe.ts";
-import { type Call, handlerSource, mapInstructions, type Scenario } from "./scenario.ts";
+import { groupName, type Host, RACED } from "./probe.ts";
+import { type Call, KEY_LIMITS, mapInstructions, type Scenario } from "./scenario.ts";
 import type { Version } from "./version.ts";
 
 /** Mean one-way latencies. They decide the races of an operator's call with a worker's write in both directions. */
@@ -28,8 +29,7 @@ const LIMIT_MS = 400_000;
 /** Keeps a few workflows out of step with each other. */
 const STAGGER_MS = 330;
 const FIRST = "w0";
-const ignore = (): void => {};
-const logger = { debug: ignore, info: ignore, warn: ignore, error: ignore };
+const DIGEST = { key: "digest", windowMs: 700, maxWaitMs: 1_500, collect: { maxItems: 3 } };
 
 /** Timings beyond the list repeat its latencies, with other random draws. */
 export function observe(version: Version, scenario: Scenario, timing: number): Promise<Observation> {
@@ -48,11 +48,9 @@ function withJitter(scenario: Scenario, timing: number): Scenario {
 }
 
 class Application {
-  readonly #version: Version;
   readonly #scenario: Scenario;
-  readonly #timing: (typeof TIMINGS)[number];
   readonly #world: InstanceType<Version["MemoryWorld"]>;
-  readonly #clients: ReturnType<InstanceType<Version["MemoryWorld"]>["client"]>[] = [];
+  readonly #fleet: Fleet;
   readonly #journal: Journal;
   readonly #q: Quorate;
   readonly #types: Host["types"];
@@ -62,15 +60,12 @@ class Application {
   readonly #latest = { group: "none", message: "none" };
   readonly #callFacts = new Map<string, string>();
   #pendingCalls = 0;
+  #collected = 0;
 
   constructor(version: Version, scenario: Scenario, timing: number) {
-    this.#version = version;
     this.#scenario = scenario;
-    this.#timing = TIMINGS[timing % TIMINGS.length];
     this.#world = new version.MemoryWorld(timing + 1);
-    this.#journal = new Journal(() => this.#world.timeline.now);
-    this.#q = this.#connect(this.#timing.operatorMs);
-    this.#types = { flow: this.#q.tasks.type("order"), child: this.#q.tasks.type("shipment") };
+    this.#journal = new Journal(() => this.#shared.wallClock());
     // An early message waits for its receive, so that a faster version takes no other path.
     const receive = instructionsIn(scenario.script).find((each) => each.kind === "receive");
     if (receive) this.#latest.message = receive.name;
@@ -79,85 +74,69 @@ class Application {
       errors: defineErrors(version.core.NonRetryableError),
       instructions: new Map(instructionsIn(scenario.script).map((each) => [each.label, each])),
       isRepaired: false,
+      wallClock: () => this.#q.store.clock.wallClock(),
       sleep: (ms, signal) => this.#sleep(ms, signal),
       onReached: (...point) => this.#onReached(...point),
     };
+    this.#fleet = new Fleet(version, scenario, this.#world, TIMINGS[timing % TIMINGS.length], this.#shared);
+    this.#q = this.#fleet.operator;
+    this.#types = { flow: this.#q.tasks.type("order"), child: this.#q.tasks.type("shipment") };
   }
 
   async run(): Promise<Observation> {
-    const { shipments } = this.#scenario;
     const [world, journal] = [this.#world, this.#journal];
     try {
-      this.#startWorkers(shipments === undefined ? ["flow", "child"] : ["flow"]);
-      if (shipments === "remote") this.#startWorkers(["child"]);
+      this.#fleet.start();
       await world.advance(1_000);
       const before = await world.runUntil(this.#revision());
+      const reads = this.#fleet.countReads();
       await world.runUntil(this.#submitWorkflows());
       journal.touch();
-      const isQuiet = () => this.#pendingCalls === 0 && world.timeline.now - journal.activeAt > QUIET_MS;
+      const isQuiet = () => this.#pendingCalls === 0 && journal.quietMs > QUIET_MS;
       while (!isQuiet() && world.timeline.now < LIMIT_MS) await world.advance(1_000);
       if (!isQuiet()) journal.facts.set("scenario", "does not end");
-      const commits = (await world.runUntil(this.#revision())) - before;
-      await world.runUntil(this.#readFinalState());
-      const observation = journal.finish(commits);
+      const requests = { ...reads, commits: (await world.runUntil(this.#revision())) - before };
+      await world.runUntil(readFinalState(this.#q, Object.values(this.#types), journal, this.#fleet.followers));
+      const observation = journal.finish(requests);
       return { ...observation, facts: new Map([...this.#callFacts, ...observation.facts]) };
     } finally {
-      for (const { store, process } of this.#clients) {
-        process.kill();
-        await store.close();
-      }
+      await this.#fleet.kill();
     }
   }
 
-  #connect(latencyMs: number): Quorate {
-    const client = this.#world.client();
-    client.store.faults.latencyMs = () => 3 * latencyMs * this.#world.random.fraction() ** 2;
-    this.#clients.push(client);
-    this.#version.configure?.(client.store);
-    return new this.#version.core.Quorate(client.store, { logger });
-  }
-
-  #startWorkers(kinds: readonly TypeName[]): void {
-    const { attempts = 3, concurrency = 64 } = this.#scenario;
-    const q = this.#connect(this.#timing.workerMs);
-    const compiled = runInThisContext(handlerSource(this.#scenario));
-    const handler = async (input: Input, task: RunningTask): Promise<string> => {
-      const name = { type: input.type ?? "flow", id: task.id, scope: input.scope };
-      const run = this.#journal.beginRun(`${input.scope} ${input.round}`, name, task.signal);
-      try {
-        return await compiled(input, task, new Probe(host, input, task, run));
-      } finally {
-        run.end();
-      }
-    };
-    const options = { attempts, retry: () => 300, errors: this.#shared.errors.declared };
-    const types = {
-      flow: q.tasks.define("order", handler, options),
-      child: q.tasks.define("shipment", handler, options),
-    };
-    const host: Host = Object.assign(Object.create(this.#shared), { types });
-    for (const kind of kinds) types[kind].start({ concurrency }).on("failed", ignore);
-  }
-
   async #submitWorkflows(): Promise<void> {
-    const { copies = 1, concurrency } = this.#scenario;
-    await this.#types.flow.submitAll(
-      Array.from({ length: copies }, (_, copy) => ({
-        input: { scope: `w${copy}`, round: 0 },
-        ...this.#optionsOf(copy),
-        id: `w${copy}`,
-        ...(concurrency === undefined && copy > 0 && { delayMs: copy * STAGGER_MS }),
-      })),
-    );
-    const onEnd = () => this.#scheduleCalls(({ after }) => after === undefined, this.#types.flow.handle(FIRST));
-    this.#types.flow.handle(FIRST).result().then(onEnd, onEnd);
+    const { copies = 1, concurrency, join } = this.#scenario;
+    const orders = this.#types.flow;
+    const items = Array.from({ length: copies }, (_, copy) => ({
+      ...this.#item(`w${copy}`, copy),
+      id: `w${copy}`,
+      ...(concurrency === undefined && copy > 0 && { delayMs: copy * STAGGER_MS }),
+    }));
+    const [first, ...dependants] = items;
+    await orders.submitAll(join === undefined ? items : [first]);
+    for (const [index, { input, delayMs: _delay, ...options }] of join === undefined ? [] : dependants.entries())
+      await orders.submit(input, {
+        ...options,
+        after: [orders.handle(`w${index}`)],
+        ...(join === "settled" && { join }),
+      });
+    const onEnd = () => this.#scheduleCalls(({ after }) => after === undefined, orders.handle(FIRST));
+    orders.handle(FIRST).result().then(onEnd, onEnd);
   }
 
-  #optionsOf(copy: number) {
-    const { unique } = this.#scenario;
+  /** @param copy the number of the workflow whose labels and keys it has */
+  #item(scope: string, copy: number) {
+    const { unique, perKey, concurrency } = this.#scenario;
+    const customer = copy % 2 === 0 ? labels.customer : "odd";
+    const key = `key${copy}`;
+    const held = unique === "replace" ? ({ until: "finished", onConflict: unique } as const) : { until: unique };
+    // The order in which many workflows start is open.
+    const limitKey = perKey && "concurrency" in KEY_LIMITS[perKey] && concurrency === undefined ? customer : undefined;
     return {
-      labels: copy % 2 === 0 ? labels : { customer: "odd" },
-      ...(unique && { unique: { key: `key${copy}`, until: unique } }),
+      input: { scope, round: 0, exclusive: held.until === "finished" ? key : limitKey },
+      labels: { customer },
+      ...(unique && { unique: { key, ...held } }),
+      ...(perKey && { key: customer }),
     };
   }
 
@@ -173,6 +152,7 @@ class Application {
     if (instruction.kind === "receive") this.#latest.message = instruction.name;
     if (instruction.kind === "call" && instruction.name.startsWith("group") && id === FIRST)
       this.#latest.group = groupName(instruction.name, at);
+    if (instruction.kind === "call" && instruction.name === "add") this.#latest.group = RACED;
     const count = (this.#reached.get(instruction.label) ?? 0) + 1;
     this.#reached.set(instruction.label, count);
     this.#scheduleCalls(
@@ -207,8 +187,8 @@ class Application {
 
   #operator(label: number, task: TaskHandle<string>): Operator {
     const { flow: orders, child: shipments } = this.#types;
-    const input = (copy: number) => ({ scope: `again${label}.${copy}`, round: 0 });
-    const item = (copy: number) => ({ input: input(copy), ...this.#optionsOf(copy) });
+    const item = (copy: number) => this.#item(`again${label}.${copy}`, copy);
+    const { input, ...usual } = item(0);
     return {
       ...this.#latest,
       q: this.#q,
@@ -216,28 +196,13 @@ class Application {
       shipments,
       order: orders.handle(FIRST),
       task,
-      submit: (options) => orders.submit(input(0), { ...this.#optionsOf(0), ...options }),
+      submit: (options) => orders.submit(input, { ...usual, ...options }),
       submitAll: () => orders.submitAll([item(0), item(1)]),
+      collect: () => this.#q.tasks.type("digest").submit([++this.#collected], { labels, debounce: DIGEST }),
+      restart: (downMs) => this.#fleet.restart(downMs),
+      stall: (ms) => this.#fleet.stall(FIRST, ms),
       sleep: (ms) => this.#sleep(ms),
     };
-  }
-
-  async #readFinalState(): Promise<void> {
-    const { facts } = this.#journal;
-    for (const type of Object.values(this.#types)) {
-      for await (const { id } of type.list()) {
-        const { input, state, stage, result, reason, labels: stored } = await type.handle(id).status({ details: true });
-        // The wording of the library's own reasons may change.
-        const cause = state === "failed" && (/injected <.*?>/.exec(reason)?.[0] ?? "by the library");
-        const fact = `task ${(input as Input).scope}`;
-        const text = [stage ?? state, cause, result, stored?.customer && `for ${stored.customer}`]
-          .filter(Boolean)
-          .join(" ");
-        // Iterations of a continued workflow and retries can give several children one scope.
-        facts.set(fact, [...(facts.get(fact)?.split(" and ") ?? []), text].sort().join(" and "));
-      }
-    }
-    for await (const { key, value } of this.#q.kv.range({ prefix: EFFECTS })) facts.set(key, String(value));
   }
 
   async #revision(): Promise<number> {

@@ -4,7 +4,7 @@ import { changedFacts, reproduces, risenCosts } from "./compare.ts";
 
 /** Returns an observation for each character, which is the value of its only fact. */
 function timings(values: string, commits = 100) {
-  const costs = { commits, replays: 0, "peak of live runs": 1 };
+  const costs = { commits, "reads of workers": 0, "reads of the operator": 0, replays: 0, "peak of live runs": 1 };
   return values.split("").map((value) => ({ facts: new Map([["fact", value]]), notes: new Map(), costs }));
 }
 

@@ -21,7 +21,13 @@ export interface Change {
 
 const MAX_RATIO = 1.5;
 /** Added to the limit, because small counts vary by more than the ratio. */
-const SLACK: Record<Cost, number> = { commits: 6, replays: 3, "peak of live runs": 2 };
+const SLACK: Record<Cost, number> = {
+  commits: 6,
+  replays: 3,
+  "peak of live runs": 2,
+  "reads of workers": 20,
+  "reads of the operator": 10,
+};
 const ABSENT = "(none)";
 /** How many timings may hide that the newer version has opened a race. */
 const MAX_AGREEING = TIMINGS.length / 2;

@@ -17,6 +17,14 @@ export interface Finding extends Difference {
 
 export const NO_OPERATOR = "no operator";
 
+/** Tell findings apart that have the same cause and the same ends. */
+const SUBJECTS = [
+  [/^step \S+ whose work was repeated.*$/, ", with a cleanup whose work was repeated"],
+  [/^step \S+\/undo\b.*$/, ", with only a cleanup"],
+  [/^race of \S+ with a late group/m, ", with a late group"],
+  [/^start of /, ", with a start"],
+] as const;
+
 /**
  * Adds the operator's actions one at a time, in the order in which they happened, until the versions differ.
  * @param timings how many to try; default: all
@@ -59,7 +67,7 @@ function planned(plan: Scenario): Pick<Finding, "plan" | "scenario"> {
 async function findingOf(pair: Pair, plan: Scenario, action: string | undefined, changes: Change[]): Promise<Finding> {
   const observations = [await observeOnce(pair.older, plan, 0), await observeOnce(pair.newer, plan, 0)];
   const noted = (name: string): string =>
-    [name, observations.map(({ notes }) => notes.get(name)).find(Boolean)].join(" ").trim();
+    [name, ...new Set(observations.flatMap(({ notes }) => notes.get(name) ?? []))].join(" ");
   const lines = (side: "older" | "newer"): string =>
     changes.map((each) => `${each.name === action ? "result" : noted(each.name)}: ${each[side]}`).join("\n");
   const [, call, fact = NO_OPERATOR] = /^call (\d+)\S+ (.*)/.exec(noted(action ?? "")) ?? [];
@@ -99,10 +107,8 @@ async function explanationOf(
 /** The cause of a finding, and how the first workflow ends on each version. Shrinking keeps it. */
 export function kindOf({ fact, older, newer }: Finding): string {
   const ends = [older, newer].map((lines) => /^task w0(?: [^:]+)?: (\S+)/m.exec(lines)?.[1]);
-  const skipsWork = /^step \S+ whose work was repeated.*$/.test(older)
-    ? ", with a cleanup whose work was repeated"
-    : "";
-  return `${fact}${ends[0] === ends[1] ? "" : `: ${ends.join(" becomes ")}`}${skipsWork}`;
+  const subject = SUBJECTS.find(([line]) => line.test(older))?.[1] ?? "";
+  return `${fact}${ends[0] === ends[1] ? "" : `: ${ends.join(" becomes ")}`}${subject}`;
 }
 
 /** Returns an unlisted finding of the same kind, from whose scenario no single part can be removed. */

@@ -11,6 +11,8 @@ export interface Input {
   /** The label of the call that has submitted a child. */
   readonly child?: number;
   readonly type?: TypeName;
+  /** Its workflow's unique key, or its key of a limit. */
+  readonly exclusive?: string;
 }
 
 export interface Host {
@@ -20,12 +22,16 @@ export interface Host {
   readonly types: Record<TypeName, TaskType<Input, string>>;
   /** Whether the operator has begun a retry, and so has fixed the faults that last until then. */
   isRepaired: boolean;
+  wallClock(): number;
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
   onReached(at: string, instruction: Instruction, type: TypeName, id: string): void;
 }
 
 type Work = (step: RunningStep) => Promise<string>;
 
+type Group = ReturnType<RunningTask["group"]>;
+
+export const RACED = "raced";
 export const EFFECTS = "effects/";
 const PAGES = [2, 1];
 
@@ -39,6 +45,7 @@ export class Probe {
   readonly #seen = new Set<string>();
   /** By name and iterations. */
   readonly #cleanups = new Map<string, Work>();
+  #limit: Promise<void> | undefined;
 
   constructor(host: Host, input: Input, task: RunningTask, run: Run) {
     this.errors = host.errors;
@@ -66,9 +73,7 @@ export class Probe {
     const shared = this.#cleanups.get(own) ?? this.#cleanups.get(name);
     if (kind === "step" && shared) return shared;
     const run: Work = (step) => this.#execute(own, work, step);
-    if (kind !== "onCancel") return run;
-    this.#cleanups.set(own, run);
-    this.#host.journal.cleanups.add(this.position(own));
+    if (kind === "onCancel") this.#cleanups.set(own, run);
     return run;
   }
 
@@ -85,23 +90,22 @@ export class Probe {
       execution.outcome = "succeeds";
       return at;
     } finally {
-      this.#host.journal.endStep(this.#run);
+      this.#host.journal.endStep(this.#run, execution);
     }
   }
 
   child(local: string): [TaskType<Input, string>, Input] {
     const { label, type = "flow" } = this.#instruction(local) as Instruction & { type?: TypeName };
-    return [this.#host.types[type], { scope: this.position(local), child: label, type }];
+    return [
+      this.#host.types[type],
+      { scope: this.position(local), child: label, type, exclusive: this.#input.exclusive },
+    ];
   }
 
   group(name: string, type: TaskType<Input, string>, input: Input): Promise<string> {
     const settle = async (): Promise<string> => {
       const group = this.#task.group(groupName(name, input.scope), type);
-      for (const [page, length] of PAGES.entries()) {
-        const item = (_: unknown, index: number) => ({ input: { ...input, scope: `${input.scope}#${page}${index}` } });
-        await group.add(`page ${page}`, () => Array.from({ length }, item));
-        this.#run.touch();
-      }
+      await this.#addPages(group, input);
       const { done, failed, cancelled } = await group.settled();
       return `${done} done, ${failed} failed, ${cancelled} cancelled`;
     };
@@ -109,6 +113,48 @@ export class Probe {
     // The handler may await it later.
     settled.catch(() => {});
     return settled;
+  }
+
+  async #addPages(group: Group, input: Input): Promise<void> {
+    for (const [page, length] of PAGES.entries()) {
+      const item = (_: unknown, index: number) => ({ input: { ...input, scope: `${input.scope}#${page}${index}` } });
+      await group.add(`page ${page}`, () => Array.from({ length }, item));
+      this.#run.touch();
+    }
+  }
+
+  /** This and the next two act on the group that a race waits for. They return the task's own promises, as races need. */
+  add(_name: string, _type: unknown, input: Input): Promise<void> {
+    return this.#addPages(this.#racedGroup(), input);
+  }
+
+  settled(): Promise<unknown> {
+    return this.#racedGroup().settled();
+  }
+
+  stop(): Promise<unknown> {
+    return this.#racedGroup().cancel();
+  }
+
+  #racedGroup(): Group {
+    return this.#task.group(RACED, this.#host.types.child);
+  }
+
+  /** Returns one sleep for the whole run, so that it can begin before its race. */
+  timeLimit(name: string, ms: number): Promise<void> {
+    this.#host.journal.timeLimits.getOrInsert(this.#input.scope, this.#host.wallClock() + ms);
+    return (this.#limit ??= this.#task.sleep(name, ms));
+  }
+
+  /** A step that first counts its runs in the task's checkpoint. */
+  checkpoint(name: string, work: Work, options?: Parameters<RunningTask["step"]>[2]): Promise<string> {
+    const run: Work = async (step) => {
+      const found = this.#task.state as number | undefined;
+      this.#host.journal.append(`checkpoints of ${this.#input.scope}`, String(found));
+      await this.#task.checkpoint((found ?? 0) + 1);
+      return await work(step);
+    };
+    return this.#task.step(name, run, options);
   }
 
   effect(local: string, attempt?: number): [key: string, value: string] {
@@ -144,8 +190,10 @@ export class Probe {
     this.saw(local, outcomes.map(({ status }) => status).join());
   }
 
-  won(local: string, _members: unknown, { winner }: { winner: string }): void {
+  won(local: string, members: readonly string[], { winner }: { winner: string }): void {
     this.saw(local, `member ${winner}`);
+    const names = members.map((member) => (this.#instruction(member) as { name: string }).name);
+    if (names.includes("settled")) this.#host.journal.facts.set(`race of ${this.#input.scope}`, names[+winner]);
   }
 
   race(local: string, _members: unknown, value: unknown): void {

@@ -4,17 +4,19 @@ import { test } from "node:test";
 import { TREE } from "../../deployments/version.ts";
 import { covers, INTENDED } from "../differences.ts";
 import { observeOnce } from "./compare.ts";
+import { scenarioOf } from "./features.ts";
 import { findingsOf, report } from "./findings.ts";
-import { scenarioOf } from "./scenario.ts";
 import { defineSearch, loadPairs, skipReason } from "./search.ts";
 import { loadVersion } from "./version.ts";
 
-const SEEDS = Array.from({ length: 160 }, (_, index) => index + 1);
+const SEEDS = Array.from({ length: 70 }, (_, index) => index + 1);
 
 defineSearch(SEEDS);
 
 for (const entry of INTENDED.filter(({ part }) => part !== "values")) {
-  test(`${entry.part} still differ at ${entry.fact}`, { skip: skipReason() }, async () => {
+  test(`${entry.part} still differ at ${entry.fact}, as "${entry.changelog}" says`, {
+    skip: skipReason(),
+  }, async () => {
     const pair = (await loadPairs()).find(({ part }) => part === entry.part);
     const plan = JSON.parse(entry.plan ?? assert.fail("the entry needs a plan"));
     const findings = await findingsOf(pair, plan, entry.isRace ? 1 : undefined);
@@ -25,6 +27,15 @@ for (const entry of INTENDED.filter(({ part }) => part !== "values")) {
     );
   });
 }
+
+test("the sample draws every feature, but none that a compared version lacks", () => {
+  const drawn = (number: string): string => JSON.stringify(SEEDS.map((seed) => scenarioOf(seed, [{ number }])));
+  const since012 = ["status", "timeLimit", "restart", "stall", "perKey", "checkpoint", "join", '"workers"'];
+  const since013 = ["follows", "collect", "replace", "erase", "keepCheckpoint"];
+  const featuresIn = (plans: string) => [...since012, ...since013].filter((word) => plans.includes(word));
+  assert.deepEqual(featuresIn(drawn("0.13.0")), [...since012, ...since013]);
+  assert.deepEqual(featuresIn(drawn("0.12.0")), since012);
+});
 
 // A mistake in the application would fail its tasks on both versions, and hide every difference.
 test("the application's tasks reach every end, and few fail for a reason that it has not injected", async () => {

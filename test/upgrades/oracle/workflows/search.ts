@@ -4,8 +4,8 @@ import { test } from "node:test";
 import { TREE } from "../../deployments/version.ts";
 import { LATEST, missingHistory } from "../../releases.ts";
 import type { Pair } from "./compare.ts";
+import { scenarioOf } from "./features.ts";
 import { findUnlisted, kindOf, report, shrunk } from "./findings.ts";
-import { scenarioOf } from "./scenario.ts";
 import { loadVersion } from "./version.ts";
 
 export type Versions = readonly [older: string, newer: string];
@@ -38,7 +38,7 @@ export function defineSearch(seeds: Iterable<number>, versions: Versions = [LATE
     const reports: string[] = [];
     let compared = 0;
     for (const seed of seeds) {
-      const scenario = scenarioOf(seed, pairs[0].older.isLimited);
+      const scenario = scenarioOf(seed, [pairs[0].older, pairs[0].newer]);
       compared++;
       for (const pair of pairs) {
         const finding = await findUnlisted(pair, scenario);
