@@ -32,6 +32,7 @@ interface Settings {
   readonly outages?: boolean;
   readonly unique?: boolean;
   readonly groups?: boolean;
+  readonly routing?: boolean;
 }
 
 const MAX_SEEDS = 10_000_000;
@@ -77,6 +78,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     )
     .option("--members <number>", "initial cluster size (default: chosen by the seed)", wholeNumber(1, 9))
     .option("--recipes", "run the coordination workload: locks, elections, counters and similar")
+    .option("--routing", "run the workload of calls to the owners of partitions")
     .option("--work", "run the queue, task and schedule workload")
     .option("--fairness", "run the workload of tasks whose keys share workers fairly")
     .option("--groups", "run the workload of tasks with groups")
@@ -121,7 +123,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       };
       list(faultKinds);
       terminal.out(
-        "\nApplication faults (with --groups, --unique, --outages, --fairness, --recipes, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
+        "\nApplication faults (with --groups, --unique, --outages, --fairness, --recipes, --routing, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
       );
       list(clientFaultKinds);
       return;
@@ -139,10 +141,11 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       settings.outages,
       settings.unique,
       settings.groups,
+      settings.routing,
     ];
     if (workloadFlags.filter((flag) => flag === true).length > 1) {
       throw usageError(
-        "--groups, --unique, --outages, --fairness, --recipes, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
+        "--groups, --unique, --outages, --fairness, --recipes, --routing, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
       );
     }
     const { engines } = await import("../../server/consensus/engines.ts");
@@ -175,6 +178,7 @@ function toRun(settings: Settings): Run {
     outages,
     unique,
     groups,
+    routing,
   } = settings;
   const count = settings.seeds ?? (settings.seed === undefined ? 100 : 1);
   return {
@@ -193,6 +197,7 @@ function toRun(settings: Settings): Run {
       ...(outages === undefined ? {} : { outages }),
       ...(unique === undefined ? {} : { unique }),
       ...(groups === undefined ? {} : { groups }),
+      ...(routing === undefined ? {} : { routing }),
       ...(steps === undefined ? {} : { steps }),
       ...(transactions === undefined ? {} : { transactions }),
       ...(threePhase === undefined ? {} : { threePhase }),

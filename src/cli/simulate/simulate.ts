@@ -161,9 +161,11 @@ export function commandFor({
   outages,
   unique,
   groups,
+  routing,
 }: SeedOptions): string {
   const args = ["quorate simulate", `--seed ${seed}`];
   if (recipes === true) args.push("--recipes");
+  if (routing === true) args.push("--routing");
   if (work === true) args.push("--work");
   if (steps === true) args.push("--steps");
   if (transactions === true) args.push("--transactions");

@@ -12,6 +12,7 @@ import { recipes } from "./mutants/recipes.ts";
 import { repair } from "./mutants/repair.ts";
 import { replica } from "./mutants/replica.ts";
 import { replication } from "./mutants/replication.ts";
+import { routing } from "./mutants/routing.ts";
 import { server } from "./mutants/server.ts";
 import { steps } from "./mutants/steps.ts";
 import { storage } from "./mutants/storage.ts";
@@ -41,6 +42,7 @@ export const mutants: readonly Mutant[] = [
   ...threePhase,
   ...coordinator,
   ...recipes,
+  ...routing,
   ...work,
   ...steps,
   ...fastPaths,

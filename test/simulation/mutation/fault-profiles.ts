@@ -74,6 +74,7 @@ export type ProfileName =
   | "batches"
   | "worker outages"
   | "unique keys"
+  | "routing"
   | "fairness"
   | "cancelled workflows"
   | "sagas";
@@ -495,6 +496,10 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
   },
 
   /** Clients compete for unique keys, and crash. */
+  routing: {
+    shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, routing: true, members: 1, faults: [] }),
+  },
+
   "unique keys": {
     shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, unique: true, members: 1, faults: [] }),
   },

@@ -62,6 +62,13 @@ export function withRecipes(plan: Plan): Plan {
   );
 }
 
+/** Adds client processes that own partitions and call each other. */
+export function withRouting(plan: Plan): Plan {
+  const random = new SeededRandom(plan.seed ^ 0x726f7574);
+  const programs = drawClientProcesses(random, plan.cluster, plan.durationMs, { names: ["routing"], maxClients: 4 });
+  return withClientProcesses(plan, { ...programs, thinkMs: 150, holdMs: pick(random, [5, 50, 300]) });
+}
+
 /**
  * Replaces the plan's key-value clients with client processes that run the library. Also sets a large quota and limits
  * the members' clock drift.

@@ -12,7 +12,7 @@ import type { FaultKind } from "../faults/fault.ts";
 import { type FastPaths, withFastPaths } from "./draw-fast-paths.ts";
 import { withLateRequests } from "./draw-late-requests.ts";
 import { drawsOutages, withOutages } from "./draw-outages.ts";
-import { recipeDurationMs, withRecipes } from "./draw-recipes.ts";
+import { recipeDurationMs, withRecipes, withRouting } from "./draw-recipes.ts";
 import { drawsRepeatedPauses, withRepeatedPauses } from "./draw-repeated-pauses.ts";
 import { stepsDefaults, withSteps } from "./draw-steps.ts";
 import { drawsThinLinks, withThinLinks } from "./draw-thin-links.ts";
@@ -56,6 +56,8 @@ export interface PlanOptions {
   readonly unique?: boolean;
   /** Runs client processes whose tasks have groups. Set at most one workload option. */
   readonly groups?: boolean;
+  /** Runs client processes that call the owners of partitions. Set at most one workload option. */
+  readonly routing?: boolean;
 }
 
 /**
@@ -90,7 +92,7 @@ export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   else if (isUnconstrained && drawsRepeatedPauses(seed)) whole = withRepeatedPauses(plan);
   else if (isUnconstrained && drawsOutages(seed)) whole = withOutages(plan);
   else if (isUnconstrained && drawsThinLinks(seed)) whole = withThinLinks(plan);
-  if (addClients === withRecipes) whole = withLateRequests(whole);
+  if (addClients === withRecipes || addClients === withRouting) whole = withLateRequests(whole);
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 
@@ -100,7 +102,8 @@ function defaultsOf(seed: number, { threePhase, steps }: PlanOptions): PlanOptio
 }
 
 function clientWorkloadOf(options: PlanOptions): ((plan: Plan) => Plan) | null {
-  const { recipes, work, transactions, threePhase, steps, fairness, outages, unique, groups } = options;
+  const { recipes, work, transactions, threePhase, steps, fairness, outages, unique, groups, routing } = options;
+  if (routing === true) return withRouting;
   if (groups === true) return withGroups;
   if (unique === true) return withUniqueKeys;
   if (outages === true) return withWorkerOutages;

@@ -38,7 +38,8 @@ export type OperationName =
   | "outages"
   | "rate limiters"
   | "unique"
-  | "groups";
+  | "groups"
+  | "routing";
 
 /**
  * A human-readable description of each kind of client fault. The names appear in `--list-faults` and in trace files, so

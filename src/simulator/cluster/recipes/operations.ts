@@ -1,5 +1,6 @@
 /** Maps the operation names in a plan to their implementations. */
 import type { OperationName } from "../plan/recipe-plan.ts";
+import { callOwners, ownPartitions } from "../routing/operations.ts";
 import { useScenarios, workOnScenarios } from "../steps/scenarios/operations.ts";
 import { TASK_TYPES } from "../steps/script.ts";
 import { useWorkflows, workOnWorkflows } from "../steps/workflow-operations.ts";
@@ -49,6 +50,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   "double barrier": useDoubleBarrier,
   latch: useLatch,
   ids: useIds,
+  routing: callOwners,
   "rate limiters": useRateLimiters,
   queue: useQueue,
   lines: useMessageGroups,
@@ -67,6 +69,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
 /** The background jobs that run alongside each operation, for as long as the client's incarnation. */
 export const backgroundJobs: { readonly [name in OperationName]?: readonly BackgroundJob[] } = {
   election: [observeElection],
+  routing: [ownPartitions],
   queue: [consume("mail")],
   lines: [consume("lines")],
   tasks: [workOnTasks, runSchedules, recoverSubmissions],

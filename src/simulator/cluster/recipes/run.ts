@@ -5,6 +5,7 @@
  */
 import { recipeCheckers } from "../checkers/recipes/index.ts";
 import { checkRateLimits } from "../checkers/recipes/rate-limits.ts";
+import { checkRouting } from "../checkers/routing.ts";
 import { checkSteps } from "../checkers/steps/index.ts";
 import { transactionCheckers } from "../checkers/transactions/index.ts";
 import { checkFairOrder } from "../checkers/work/fair-order.ts";
@@ -16,6 +17,7 @@ import { checkOutages } from "../checkers/work/outages.ts";
 import { checkUniqueKeys } from "../checkers/work/unique-keys.ts";
 import { describeStall } from "../describe-stall.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
+import { routingHistoryOf } from "../routing/history.ts";
 import { checkScenarios } from "../steps/scenarios/operations.ts";
 import { beginOutage, countOutcomes } from "../transactions/majority.ts";
 import { countEagerStarts } from "../work/eager-starts.ts";
@@ -82,6 +84,10 @@ export class RecipeRun {
     const { recorder, work, transactions, databases } = this.workload;
     const { reference } = world.observer;
     const { plan } = this.workload;
+    if (plan.recipes.includes("routing")) {
+      const violation = checkRouting(routingHistoryOf(this.workload), reference, world.observer.coverage);
+      return violation === null ? undefined : world.violated(violation.property, violation.message);
+    }
     if (plan.recipes.includes("groups")) {
       const { coverage } = world.observer;
       const violation = checkGroups(work.groupCounts, reference, coverage) ?? checkLabels(reference, coverage);
