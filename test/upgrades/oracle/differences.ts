@@ -5,7 +5,7 @@
 
 /** One fact that an application observes differently on two versions. */
 export interface Difference {
-  /** The smallest scenario that shows it, as text. For a value: its library, its route and its use. */
+  /** The smallest scenario that shows it, as text. For a value: its library, its route and its use. For coordination: its plan. */
   readonly scenario: string;
   /** What was observed. */
   readonly fact: string;
@@ -17,7 +17,7 @@ export interface Difference {
 type Expected = string | RegExp;
 
 export interface Intended extends Readonly<Record<keyof Difference, Expected>> {
-  readonly part: "workflows" | "short waits" | "values";
+  readonly part: "workflows" | "short waits" | "values" | "coordination";
   /**
    * Text of the upgrade step, or of the "Fixed" line if the old result was wrong. It is in the changelog's newest section,
    * unless the part is "short waits", which compares the tree with itself.
@@ -68,6 +68,47 @@ export const INTENDED: readonly Intended[] = [
     newer: /^(start of again\S+: alone\n)*(start of again\S+ before the end of: \(none\)\n?)+$/,
     changelog: "A task with a unique key starts only when the key's former holders have ended.",
     plan: '{"script":[{"kind":"step","label":0,"name":"do","ms":1500}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["worker.stall(3 s)","order.cancel()","orders.submit()"]}],"unique":"finished","workers":2}',
+  },
+  // Coordination
+  {
+    part: "coordination",
+    scenario: /"fault":"late"/,
+    fact: /^(lock|lead): acknowledged write after a late one$/,
+    older: "undone",
+    newer: "kept",
+    changelog: "A guarded write with an unknown outcome no longer undoes the holder's later writes.",
+    plan: '{"script":[{"kind":"lock","label":1,"name":"a","count":2,"fault":"late"}]}',
+  },
+  {
+    part: "coordination",
+    scenario: /"outage"/,
+    fact: /^(lock|lead|own): .*write.* after an unknown outcome$/,
+    older: "UNAVAILABLE",
+    // The outage or the session can end during the wait.
+    newer: /^(TIMEOUT|ok|FENCED|SESSION_LOST)$/,
+    changelog: "If that next write has a `timeoutMs`, it waits that long for an outage to end",
+    plan: '{"script":[{"kind":"lock","label":1,"name":"a","forMs":1100,"fault":"lost"},{"kind":"outage","label":2,"atMs":700,"forMs":4400}]}',
+  },
+  {
+    part: "coordination",
+    scenario: /"register"/,
+    fact: "register: register at its holder's address",
+    older: "TAKEN",
+    // It gets the ID, or its wait is ended by its signal, by `close()` or by a crash.
+    newer: /^(ok|ABORTED|CLOSED|\(none\))$/,
+    changelog: "`services.register()` [waits for a crashed process]",
+    plan: '{"script":[{"kind":"register","label":1,"name":"a","forMs":6000},{"kind":"crash","label":2,"atMs":700},{"kind":"register","label":3,"name":"a","atMs":1400}]}',
+  },
+  {
+    part: "coordination",
+    scenario: /"register"/,
+    fact: "register: ms of register at its holder's address",
+    older: /^\d+$/,
+    newer: /^\d+$/,
+    // A live holder is recognized within the session's TTL.
+    holds: ({ older, newer }) => Number(newer) - Number(older) < 3_000,
+    changelog: "A live one with all three gives `TAKEN` after its next renewal.",
+    plan: '{"script":[{"kind":"register","label":1,"name":"a","forMs":6000},{"kind":"register","label":2,"name":"a","atMs":700,"client":1}]}',
   },
   // Short waits: `older` is without them.
   {

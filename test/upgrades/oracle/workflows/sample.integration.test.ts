@@ -13,7 +13,7 @@ const SEEDS = Array.from({ length: 70 }, (_, index) => index + 1);
 
 defineSearch(SEEDS);
 
-for (const entry of INTENDED.filter(({ part }) => part !== "values")) {
+for (const entry of INTENDED.filter(({ part }) => part === "workflows" || part === "short waits")) {
   test(`${entry.part} still differ at ${entry.fact}, as "${entry.changelog}" says`, {
     skip: skipReason(),
   }, async () => {
