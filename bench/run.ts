@@ -20,6 +20,7 @@ const programs = [
   "features",
   "coordination",
   "scale-out",
+  "partitions",
   "instances",
   "replica",
   "regions",
