@@ -5,7 +5,7 @@
  *
  *     registry/   services.ts, registration.ts, health.ts      registering an instance
  *                 instance-snapshot.ts, instance.ts, keys.ts   the stored data, and reading it
- *                 caller.ts, not-delivered.ts                  load-balanced calls with retries
+ *                 caller.ts, call-policy.ts                    load-balanced calls with retries
  *     checks/     health checks that need sockets or child processes
  *     adapters/   integrations with fetch, undici and grpc-js
  *     dns/        a DNS server for clients that cannot use this library
