@@ -1,5 +1,5 @@
 /** Places each tenant on one of several stores, permanently. Copy this file: docs/operations/scaling.md explains it. */
-import { put, type Quorate, QuorateError, rendezvous } from "quorate";
+import { hasCode, put, type Quorate, QuorateError, rendezvous } from "quorate";
 
 const REFRESH_MS = 5_000;
 const MAX_CACHED_TENANTS = 100_000;
@@ -163,7 +163,7 @@ export class Stores implements AsyncDisposable {
 }
 
 function isSealError(error: unknown): error is QuorateError {
-  return error instanceof QuorateError && error.code === "FAILED_PRECONDITION" && error.message.includes("is sealed");
+  return error instanceof QuorateError && hasCode(error.cause, "SEALED");
 }
 
 function keyOf(tenant: string): string {

@@ -10,7 +10,7 @@ import { quorate } from "../cli/command.ts";
 import { READER, ROOT, readKeys, type StoredKey } from "./contents.ts";
 import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
 import { CURRENT, ENGINES, LATEST } from "./releases.ts";
-import { hasSeals, SEALED, unseal } from "./seals.ts";
+import { assertSealed, hasSeals, unseal } from "./seals.ts";
 import { Server } from "./server.ts";
 
 /** This release has no snapshot files, and its backups omit users and all keys that are attached to a lease. */
@@ -103,7 +103,10 @@ export function dataTests(release: string, tier: "gate" | "rest"): void {
 
     withFixture("sealed", "opens a sealed directory only after unseal", async (t, { directory, contents }) => {
       const dataDir = join(directory, "data");
-      await assert.rejects(async () => (await api.start({ dataDir })).close(), { code: "DATA_DIR", message: SEALED });
+      await assertSealed(
+        api.start({ dataDir }).then((q) => q.close()),
+        "DATA_DIR",
+      );
       await unseal("--data-dir", dataDir);
       await using q = await api.start({ ...CLIENT, dataDir });
       await assertWhole(q, contents);

@@ -9,7 +9,7 @@ import { missing } from "../support/programs.ts";
 import { assertWhole, CLIENT, OPTIONS, openFixture, resumeAll } from "./fixture.ts";
 import { assertInboxRelayRuns, assertInboxRowsRun, loadAsRestarted } from "./postgres.ts";
 import { FIXTURES, releasesSince, releasesWith, V0_13 } from "./releases.ts";
-import { hasSeals, SEALED, unseal } from "./seals.ts";
+import { assertSealed, hasSeals, unseal } from "./seals.ts";
 
 const schemaVersionOf = (release) =>
   Math.max(
@@ -53,7 +53,7 @@ function schemaTests(release: string): void {
     await loadAsRestarted(server, join(directory, "dump.sql"));
     const q = stack.use(await connect(server.connectionString, { ...CLIENT, connectTimeoutMs: 60_000 }));
     await assertWhole(q, contents);
-    await assert.rejects(q.kv.put("last", "again"), { code: "FAILED_PRECONDITION", message: SEALED });
+    await assertSealed(q.kv.put("last", "again"), "FAILED_PRECONDITION");
     await unseal("--endpoints", server.connectionString);
     await resumeAll(t, q, contents);
   });

@@ -4,7 +4,7 @@
  * it.
  */
 import type { Disk } from "../../environment.ts";
-import { isSeal, type Seal, sealedMessage } from "../../shared/wire/seal.ts";
+import { isSeal, type Seal, sealedCause, sealedMessage } from "../../shared/wire/seal.ts";
 import { checksum } from "./checksum.ts";
 import { isDenied, isMissing, isNotDirectory, wrongDirectory } from "./errors.ts";
 import type { StorageIdentity } from "./storage.ts";
@@ -108,7 +108,10 @@ export async function readIdentityFile(
   const format = unsupportedFormat(bytes);
   if (format === null) return decodeIdentity(bytes) ?? "damaged";
   const sealed = decodeSealed(bytes);
-  if (sealed !== null) throw wrongDirectory(sealedMessage(directory, sealed.seal));
+  if (sealed !== null) {
+    const message = sealedMessage(directory, sealed.seal);
+    throw wrongDirectory(message, sealedCause(message));
+  }
   throw wrongDirectory(
     `${directory} has the format ${format}, and this version of quorate reads format ${formatVersion}: use the version that wrote it`,
   );

@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { connect } from "../../../src/backends/postgres/index.ts";
 import { readDirectorySeal, readPostgresSeal, sealDirectory, sealPostgres } from "../../../src/cli/seal/index.ts";
-import { start } from "../../../src/index.ts";
+import { hasCode, QuorateError, start } from "../../../src/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 import { cli, fails, succeeds } from "./run-cli.ts";
@@ -20,6 +20,7 @@ after(() => rmSync(folder, { recursive: true, force: true }));
 const refused = (code, call) =>
   assert.rejects(call, (error) => {
     assert.ok(error.message.includes(SEAL.target), error.message);
+    if (error instanceof QuorateError) assert.ok(hasCode(error.cause, "SEALED"), String(error.cause));
     return error.code === code;
   });
 
@@ -92,12 +93,16 @@ describe("a sealed schema", { skip: missing(POSTGRES), timeout: 300_000 }, () =>
     await sealPostgres(target("writes"), SEAL);
     await refused("42Q01", sql.query("SELECT writes.submit('t')"));
     await sql.query("ROLLBACK; BEGIN");
-    await assert.rejects(q.inTransaction(sql).submit(q.tasks.type("t"), 1), /is sealed/);
+    await refused("42Q01", q.inTransaction(sql).submit(q.tasks.type("t"), 1));
     await sql.query("ROLLBACK");
     await refused("42Q01", sql.query("TRUNCATE writes.kv"));
     await refused("FAILED_PRECONDITION", q.kv.put("a", "2"));
     await refused("FAILED_PRECONDITION", q.kv.delete("a"));
     await refused("FAILED_PRECONDITION", q.lock("l").acquire());
+    await refused("FAILED_PRECONDITION", q.tasks.type("t").submit(1));
+    await refused("FAILED_PRECONDITION", q.queue("q").send("m"));
+    await refused("FAILED_PRECONDITION", q.topic("t").publish("m"));
+    await refused("FAILED_PRECONDITION", q.counter("c").add(1));
     await refused("FAILED_PRECONDITION", q.store.keepLeaseAlive(lease.id));
     await refused("FAILED_PRECONDITION", q.store.revokeLease(lease.id));
     await assert.rejects(sealPostgres(target("writes"), { ...SEAL, moveId: "2" }), /is sealed/);
