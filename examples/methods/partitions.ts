@@ -39,13 +39,17 @@ function showMoves(before: readonly unknown[], after: readonly unknown[]): void 
 
 const acknowledged: string[] = [];
 async function placeOrders(signal: AbortSignal): Promise<void> {
-  while (!signal.aborted) {
+  // An order that has failed may be stored, so it is sent until it is acknowledged.
+  let hasFailed = false;
+  while (!signal.aborted || hasFailed) {
     const order = `order-${acknowledged.length}`;
-    await until(`an owner to accept ${order}`, async () => {
-      const owner = await orders.ownerOf(order);
-      return owner !== null && (await fetch(`${owner.value}/${order}`, { method: "PUT" })).ok;
-    });
-    acknowledged.push(order);
+    const { status } = await orders.call(
+      order,
+      (owner, attempt) => fetch(`${owner.value}/${order}`, { method: "PUT", signal: attempt.signal }),
+      { idempotent: true, timeoutMs: 90_000 },
+    );
+    hasFailed = status !== 204;
+    if (!hasFailed) acknowledged.push(order);
     await sleep(10);
   }
 }
