@@ -22,15 +22,16 @@ if (name === "" || file === undefined) {
   process.exit(2);
 }
 
-// The bank's ten processes share one bundle of the library. Its children inherit the variable.
+// The processes of the bank, or of the chat, share one bundle of the library. The children inherit the variable.
 const BUNDLED = ["index", "dashboard/server/index"];
-if (name === "bank") {
-  process.stdout.write("Bundling the library for the bank's processes\n");
+if (name === "bank" || name === "rooms") {
+  process.stdout.write("Bundling the library for the example's processes\n");
   const { bundleLibrary } = await import("./example-bundle.mjs");
-  process.env.BANK_BUNDLE = realpathSync(await bundleLibrary(BUNDLED));
-  process.stdout.write("Loading the bank\n");
+  process.env.EXAMPLE_BUNDLE = realpathSync(await bundleLibrary(BUNDLED));
+  process.stdout.write("Loading the example\n");
 }
-const bundle = process.env.BANK_BUNDLE === undefined ? undefined : `${pathToFileURL(process.env.BANK_BUNDLE).href}/`;
+const bundle =
+  process.env.EXAMPLE_BUNDLE === undefined ? undefined : `${pathToFileURL(process.env.EXAMPLE_BUNDLE).href}/`;
 
 registerHooks({
   resolve(specifier, context, next) {

@@ -2,9 +2,9 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkEqual } from "../methods/support/check.ts";
 import { Demo } from "../methods/support/demo.ts";
+import { say } from "../methods/support/supervised.ts";
 import { deploy, injectFaults } from "./harness/faults.ts";
 import { readFlags } from "./harness/flags.ts";
-import { say } from "./harness/supervised.ts";
 import { startSystem } from "./harness/system.ts";
 import { ATTEMPTS, Traffic } from "./harness/traffic.ts";
 import { verify } from "./harness/verify.ts";

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CHROMIUM, launchBrowser, openPage } from "../integrations/dashboard/browser.ts";
 import { provide } from "../support/programs.ts";
-import { startBank } from "./bank-run.ts";
+import { startBank } from "./system-run.ts";
 
 test("the page moves money, survives frozen and killed processes, and Ctrl-C ends them", {
   timeout: 1_200_000,

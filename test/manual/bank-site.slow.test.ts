@@ -11,7 +11,7 @@ import "./example-imports.ts";
 
 const { booksInStore, readBalances } = await import("../../examples/bank/harness/balances.ts");
 const { createSite } = await import("../../examples/bank/harness/site.ts");
-const { allReady, Supervised } = await import("../../examples/bank/harness/supervised.ts");
+const { allReady, Supervised } = await import("../../examples/methods/support/supervised.ts");
 const { Demo } = await import("../../examples/methods/support/demo.ts");
 
 const HOST = "127.0.0.1:8000";

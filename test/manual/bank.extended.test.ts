@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { LIMIT, startBank } from "./bank-run.ts";
+import { LIMIT, startBank } from "./system-run.ts";
 
 test("a rolling deploy fails no transfer that is retried with its ID", LIMIT, async (t) => {
   const output = await startBank(t, ["--deploy"]).exited(0);

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { operate } from "../../examples/bank/app/accounts.ts";
-import { LIMIT, startBank } from "./bank-run.ts";
+import { LIMIT, startBank } from "./system-run.ts";
 
 test("the bank books each transfer once while an instance, the leader and a store are killed", LIMIT, async (t) => {
   const output = await startBank(t, ["--faults", "--only", "kill", "--seconds", "0"]).exited(0);

@@ -16,7 +16,7 @@ const PROGRAM_MS = 120_000;
 const record = process.env["QUORATE_RECORD"] === "1";
 // methods.extended.test.ts runs examples/methods, and the applications in the other excluded folders have their own tests.
 const files = globSync("examples/**/*.ts", { cwd: root })
-  .filter((file) => !file.endsWith(".d.ts") && !/^examples\/(methods|bank|billing|import|saas)\//.test(file))
+  .filter((file) => !file.endsWith(".d.ts") && !/^examples\/(methods|bank|billing|import|rooms|saas)\//.test(file))
   .sort();
 
 /** Framework examples need other packages or servers, and the others are modules that an example loads. */

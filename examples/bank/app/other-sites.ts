@@ -1,4 +1,4 @@
-/** Keeps the pages of other sites from using the bank through its user's browser. */
+/** Keeps the pages of other sites from using a local server through its user's browser. */
 
 /** Refuses a request unless it names a loopback host, and comes from that origin or from no page. */
 export function refuseOtherSites({ headers }: Request): Response | undefined {
@@ -9,7 +9,7 @@ export function refuseOtherSites({ headers }: Request): Response | undefined {
     return refuse(`Host ${JSON.stringify(host)} is not allowed: use 127.0.0.1 or localhost`);
   const isOwnOrigin = [null, `http://${host}`].includes(headers.get("origin"));
   if (isOwnOrigin && [null, "none", "same-origin"].includes(headers.get("sec-fetch-site"))) return undefined;
-  return refuse("the request came from another site: enter the bank's address in the browser's address bar");
+  return refuse("the request came from another site: enter this address in the browser's address bar");
 }
 
 /** The same check for the API. A browser sends `Origin` with every PUT, and other clients may use any host, as behind a proxy. */

@@ -2,8 +2,8 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import type { RemoteStore } from "quorate";
+import { type Supervised, say } from "../../methods/support/supervised.ts";
 import { until } from "../../methods/support/until.ts";
-import { type Supervised, say } from "./supervised.ts";
 import type { System } from "./system.ts";
 import type { Traffic } from "./traffic.ts";
 

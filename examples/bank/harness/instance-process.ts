@@ -1,8 +1,8 @@
 // The process of one instance. Its settings contain secrets, so they are not on the command line.
 import { QuorateError } from "quorate";
 import { ready } from "../../methods/support/demo.ts";
+import { EX_TEMPFAIL } from "../../methods/support/supervised.ts";
 import { runInstance, type Settings } from "../app/instance.ts";
-import { EX_TEMPFAIL } from "./supervised.ts";
 
 const stop = new AbortController();
 process.once("SIGTERM", () => stop.abort());

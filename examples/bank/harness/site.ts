@@ -1,9 +1,9 @@
 /** The bank's address. It serves the page and its routes, and passes every other request to the gateway. */
 import { readFile } from "node:fs/promises";
+import { type Supervised, say } from "../../methods/support/supervised.ts";
 import { ACCOUNTS } from "../app/model.ts";
 import { refuseOtherPages, refuseOtherSites } from "../app/other-sites.ts";
 import type { Balances } from "./balances.ts";
-import { type Supervised, say } from "./supervised.ts";
 
 export interface SiteParts {
   readonly gateway: string;

@@ -8,13 +8,13 @@ import { connect, nodeListener, type Quorate } from "quorate";
 import { createDashboard } from "quorate/dashboard";
 import { configureMembers } from "../../methods/support/cluster.ts";
 import type { Demo } from "../../methods/support/demo.ts";
+import { allReady, Supervised, say } from "../../methods/support/supervised.ts";
 import { createGateway } from "../app/gateway.ts";
 import type { Settings } from "../app/instance.ts";
 import { SERVICES, type Service } from "../app/model.ts";
 import { openBooks, readBalances } from "./balances.ts";
 import { createSite } from "./site.ts";
 import { createDatabase } from "./storage.ts";
-import { allReady, Supervised, say } from "./supervised.ts";
 
 export type Kind = "instance" | "member" | "store";
 

@@ -2,9 +2,9 @@
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkEqual } from "../../methods/support/check.ts";
+import { say } from "../../methods/support/supervised.ts";
 import { until } from "../../methods/support/until.ts";
 import { ACCOUNTS, type Booking, LARGE_AMOUNT, type Transfer } from "../app/model.ts";
-import { say } from "./supervised.ts";
 
 export const ATTEMPTS = 5;
 const CUSTOMERS = 2;

@@ -1,6 +1,6 @@
 /**
- * `npm run docs:screenshots [-- NAME...]`: saves the bank's page, its overview in the dashboard, and the page of a sample
- * workflow in `docs/images`. Names limit it to some of them.
+ * `npm run docs:screenshots [-- NAME...]`: saves the bank's page, its overview in the dashboard, the chat's page, and the
+ * page of a sample workflow in `docs/images`. Names limit it to some of them.
  */
 import assert from "node:assert/strict";
 import { spawn } from "node:child_process";
@@ -17,7 +17,7 @@ import { startDashboard } from "./fixture.ts";
 const IMAGES = join(import.meta.dirname, "../../../docs/images");
 const BANK_SECONDS = 100;
 const WAIT = { withinMs: 120_000 };
-const NAMES = ["bank", "overview", "workflow"];
+const NAMES = ["bank", "overview", "rooms", "workflow"];
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : NAMES;
 for (const name of wanted) assert.ok(NAMES.includes(name), `there is no picture "${name}": give ${NAMES.join(", ")}`);
 
@@ -76,26 +76,44 @@ async function captureOverview(browser: Browser, url: string): Promise<void> {
   await capture(overview, "No incidents", "overview.png");
 }
 
-async function captureBank(browser: Browser): Promise<void> {
+/** Saves the chat's page with a full log, in which one message is from its form. */
+async function captureRooms(browser: Browser, url: string): Promise<void> {
+  const opened = await openPage(browser, url);
+  const { page } = opened;
+  await page.locator("#messages li").nth(8).waitFor({ timeout: 480_000 });
+  await page.getByLabel("Message", { exact: true }).fill("Hello from the browser!");
+  await page.getByRole("button", { name: "Send" }).click();
+  await capture(opened, "Hello from the browser!", "rooms.png");
+}
+
+/** Runs an example during `work`, which gets a function that waits for output and returns the pattern's first group. */
+async function withExample(
+  name: string,
+  work: (printed: (pattern: RegExp) => Promise<string>) => Promise<void>,
+): Promise<void> {
   const script = join(import.meta.dirname, "../../../scripts/example.mjs");
-  const bank = spawn(process.execPath, [script, "bank"], { stdio: ["ignore", "pipe", "inherit"] });
-  const exited = once(bank, "exit");
+  const example = spawn(process.execPath, [script, name], { stdio: ["ignore", "pipe", "inherit"] });
+  const exited = once(example, "exit");
   let output = "";
-  bank.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
+  example.stdout.setEncoding("utf8").on("data", (text: string) => (output += text));
   try {
-    const printed = (pattern: RegExp): Promise<string> =>
-      eventually("the bank serves", () => pattern.exec(output)?.[1] ?? assert.fail(output), WAIT);
-    if (wanted.includes("bank")) await captureBankPage(browser, await printed(/Bank: +(\S+)\n/));
-    if (wanted.includes("overview")) await captureOverview(browser, await printed(/Dashboard: +(\S+)\n/));
+    await work((pattern) => eventually(`${name} serves`, () => pattern.exec(output)?.[1] ?? assert.fail(output), WAIT));
   } finally {
-    bank.kill("SIGINT");
+    example.kill("SIGINT");
     await exited;
   }
 }
 
 provide(CHROMIUM);
 await using browser = await launchBrowser();
-if (wanted.includes("bank") || wanted.includes("overview")) await captureBank(browser);
+if (wanted.includes("bank") || wanted.includes("overview")) {
+  await withExample("bank", async (printed) => {
+    if (wanted.includes("bank")) await captureBankPage(browser, await printed(/Bank: +(\S+)\n/));
+    if (wanted.includes("overview")) await captureOverview(browser, await printed(/Dashboard: +(\S+)\n/));
+  });
+}
+if (wanted.includes("rooms"))
+  await withExample("rooms", async (printed) => await captureRooms(browser, await printed(/Chat: +(\S+)\n/)));
 if (wanted.includes("workflow")) {
   await using dashboard = await startDashboard();
   await addWorkflow(dashboard.q, "order-4118");

@@ -1,4 +1,4 @@
-/** Runs `npm run example bank`. */
+/** Runs the examples that start a whole system: `npm run example bank` and `npm run example rooms`. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
@@ -9,7 +9,7 @@ import { root } from "./page.ts";
 
 export const LIMIT = { timeout: 900_000 };
 
-export interface Bank {
+export interface Run {
   readonly child: ChildProcess;
   /** Waits for output, and returns the pattern's first group. */
   printed(pattern: RegExp): Promise<string>;
@@ -17,8 +17,19 @@ export interface Bank {
   exited(code: number): Promise<string>;
 }
 
-export function startBank(t: TestContext, flags: readonly string[], variables: NodeJS.ProcessEnv = {}): Bank {
-  const child = spawn(process.execPath, [join(root, "scripts/example.mjs"), "bank", ...flags], {
+export function startBank(t: TestContext, flags: readonly string[], variables: NodeJS.ProcessEnv = {}): Run {
+  return startSystem(t, "bank", 9, flags, variables);
+}
+
+/** @param processes how many named processes the example starts */
+export function startSystem(
+  t: TestContext,
+  example: string,
+  processes: number,
+  flags: readonly string[],
+  variables: NodeJS.ProcessEnv = {},
+): Run {
+  const child = spawn(process.execPath, [join(root, "scripts/example.mjs"), example, ...flags], {
     env: { ...process.env, ...variables },
   });
   const closed = once(child, "close");
@@ -44,7 +55,7 @@ export function startBank(t: TestContext, flags: readonly string[], variables: N
       const pids = new Map(
         Array.from(output.matchAll(/(\S+): serving as process (\d+)/g), ([, name, pid]) => [name, pid]),
       );
-      assert.equal(pids.size, 9, output);
+      assert.equal(pids.size, processes, output);
       for (const pid of pids.values()) assert.throws(() => process.kill(Number(pid), 0), { code: "ESRCH" });
       assert.ok(!existsSync(/temporary data in (.*)/.exec(output)?.[1] ?? root));
       return output;

@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
 import { setTimeout as sleep } from "node:timers/promises";
-import { type Demo, kill, root, spawnChild } from "../../methods/support/demo.ts";
-import { until } from "../../methods/support/until.ts";
+import { type Demo, kill, root, spawnChild } from "./demo.ts";
+import { until } from "./until.ts";
 
 export function say(line: string): void {
   console.log(`${process.uptime().toFixed(1).padStart(6)} s  ${line}`);
@@ -43,6 +43,7 @@ export class Supervised {
   #killed: ChildProcess | undefined;
   #isReady = false;
   #isFrozen = false;
+  #isStopped = false;
   #failedStarts = 0;
 
   /** `args` begins with the name of a program in examples/. */
@@ -89,6 +90,14 @@ export class Supervised {
     await allReady([this]);
   }
 
+  /** Shuts the process down gracefully, and does not start it again. */
+  async stop(): Promise<void> {
+    await allReady([this]);
+    this.#isStopped = true;
+    this.#child?.kill("SIGTERM");
+    await until(`${this.name} to stop`, async () => this.#child === undefined);
+  }
+
   async freeze(ms: number): Promise<void> {
     this.signal("SIGSTOP");
     await sleep(ms);
@@ -115,6 +124,7 @@ export class Supervised {
       this.#child = undefined;
       this.#isReady = false;
       this.#isFrozen = false;
+      if (this.#isStopped) return;
       await sleep(500);
       if (hasFailedToStart) this.#failedStarts++;
       report(`exited with ${child.signalCode ?? child.exitCode}, restarting`);
