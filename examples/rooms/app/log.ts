@@ -25,9 +25,10 @@ export async function append(
   const message: Message = { ...draft, number: length + 1 };
   const [id, value] = [`id/${draft.id}`, JSON.stringify(message)];
   const position = `log/${String(message.number).padStart(12, "0")}`;
+  const writes = [put(position, value), put(id, value), put("length", `${message.number}`)];
   const { succeeded, results } = await keys
     .if({ key: id, exists: false })
-    .then(put(position, value), put(id, value), put("length", `${message.number}`))
+    .then(...writes)
     .else(get(id))
     .commit({ lock });
   lengths.set(room, succeeded ? message.number : length);
