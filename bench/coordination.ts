@@ -48,7 +48,7 @@ for (const problem of programs.map(missing)) if (problem !== false) exitWithUsag
 
 const project = await createProject({}, values.tarball);
 const baseline = values.against === undefined ? undefined : await createProject({}, values.against);
-console.log([describeEnvironment(), ...programs.map(versionOf)].join(", "));
+console.log([describeEnvironment(), ...programs.map(versionOf)].filter(Boolean).join(", "));
 
 await using processes = new AsyncDisposableStack();
 const started = new Map<Plan, Subject>();
