@@ -1,6 +1,6 @@
 /** The version of Quorate that generated programs run on. They use only its public interface. */
 import { existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { isAbsolute, join } from "node:path";
 import type { structured } from "../../../src/client/codec/index.ts";
 import type { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import type * as Core from "../../../src/core.ts";
@@ -27,7 +27,7 @@ export interface Library {
   readonly runsAlone?: boolean;
 }
 
-/** Loads a commit, or by default the working tree. */
+/** Loads a commit or the checkout at an absolute path, or by default the working tree. */
 export async function loadLibrary(commit?: string): Promise<Library> {
   const checkout = checkoutOf(commit);
   const testing = await importEntryPoint<Library>(checkout, "./testing");
@@ -48,7 +48,7 @@ export interface MemoryLibrary {
   readonly MemoryWorld: typeof MemoryWorld;
 }
 
-/** Loads a commit since 0.5, or by default the working tree. */
+/** Like `loadLibrary`, for the commits since 0.5. */
 export async function loadMemoryLibrary(commit?: string): Promise<MemoryLibrary> {
   const checkout = checkoutOf(commit);
   return {
@@ -66,6 +66,6 @@ function optionsFor(checkout: string): QuorateOptions {
   return existsSync(path) && readFileSync(path, "utf8").includes('"0.8"') ? { defaults: "0.8" } : {};
 }
 
-function checkoutOf(commit: string | undefined): string {
-  return commit === undefined ? CURRENT : checkOut(commit, ["src", "package.json"]);
+function checkoutOf(commit: string = CURRENT): string {
+  return isAbsolute(commit) ? commit : checkOut(commit, ["src", "package.json"]);
 }

@@ -1,4 +1,4 @@
-/** Shows that the rules detect planted bugs. `known-faults.extended.test.ts` shows it for crashes and repeated children. */
+/** Shows that the rules detect planted bugs. `../mutants.search.test.ts` shows it for crashes and repeated children. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { loadMemoryLibrary } from "../library.ts";
