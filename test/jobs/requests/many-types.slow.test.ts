@@ -21,8 +21,8 @@ const rangesOf = ({ compare, success }) =>
     compare.length,
   );
 
-function application(types: number) {
-  const world = new MemoryWorld();
+function application(types: number, seed = 1) {
+  const world = new MemoryWorld(seed);
   const producer = addClient(world).q;
   const cost = [0, 0, 0];
   const started: unknown[] = [];
@@ -47,37 +47,48 @@ function application(types: number) {
   return { world, cost, started, launch, submit };
 }
 
+/** Returns the cost of each phase. */
+async function measure(types: number, seed: number) {
+  const { world, cost, started, launch, submit } = application(types, seed);
+  const phases: Record<string, number[]> = {};
+  const record = async (phase: string, units: number, run: () => Promise<unknown>) => {
+    cost.fill(0);
+    await run();
+    phases[phase] = cost.map((count) => count / units);
+  };
+  for (let n = 0; n < types; n++) await submit(n, "tomorrow", { delayMs: 86_400_000 });
+  const processes = [];
+  await record("start", PROCESSES, () => {
+    while (processes.length < PROCESSES) processes.push(launch());
+    return world.advance(500);
+  });
+  await world.advance(5_000);
+  await record("idle second", PROCESSES * 10, () => world.advance(10_000));
+  await record("task", 50, async () => {
+    for (let n = 0; n < 50; n++) await submit((n * n) % types, n).then(() => world.advance(100));
+  });
+  await record("deploy", 1, async () => {
+    launch();
+    await world.advance(500);
+    await world.runUntil(processes[0].close());
+    await world.advance(500);
+  });
+  assert.deepEqual(
+    started,
+    Array.from({ length: 50 }, (_, n) => n),
+  );
+  return phases;
+}
+
 for (const [types, budgets] of Object.entries(BUDGETS).map(([count, each]) => [Number(count), each] as const)) {
   test(`processes with ${types} task types stay within their budgets`, async (t) => {
-    const { world, cost, started, launch, submit } = application(types);
-    const check = async (phase: string, units: number, run: () => Promise<unknown>) => {
-      cost.fill(0);
-      await run();
-      const used = cost.map((count) => count / units);
+    // With one type, a deploy's cost varies twofold with the ranks that the workers' IDs give them.
+    const runs = await Array.fromAsync({ length: types === 1 ? 8 : 1 }, (_, at) => measure(types, at + 1));
+    for (const [phase, budget] of Object.entries(budgets)) {
+      const used = budget.map((_, at) => runs.reduce((sum, run) => sum + run[phase][at], 0) / runs.length);
       t.diagnostic(`${phase}: ${used.join(", ")}`);
-      assert.ok(used[0] > 0 && used.every((count, at) => count <= budgets[phase][at]), `${phase}: ${used.join(", ")}`);
-    };
-    for (let n = 0; n < types; n++) await submit(n, "tomorrow", { delayMs: 86_400_000 });
-    const processes = [];
-    await check("start", PROCESSES, () => {
-      while (processes.length < PROCESSES) processes.push(launch());
-      return world.advance(500);
-    });
-    await world.advance(5_000);
-    await check("idle second", PROCESSES * 10, () => world.advance(10_000));
-    await check("task", 50, async () => {
-      for (let n = 0; n < 50; n++) await submit((n * n) % types, n).then(() => world.advance(100));
-    });
-    await check("deploy", 1, async () => {
-      launch();
-      await world.advance(500);
-      await world.runUntil(processes[0].close());
-      await world.advance(500);
-    });
-    assert.deepEqual(
-      started,
-      Array.from({ length: 50 }, (_, n) => n),
-    );
+      assert.ok(used[0] > 0 && used.every((count, at) => count <= budget[at]), `${phase}: ${used.join(", ")}`);
+    }
   });
 }
 
