@@ -40,10 +40,10 @@ export const PROGRAM_FAULTS: readonly Fault[] = [
     "  if (marker === undefined) {",
     "  if (true) {",
   ]),
-  fault("a replay loses an error's code", "decisions: the test of an error changed", [
-    "src/work/tasks/run/errors/error-reviver.ts",
-    'define(error, name, value, name === "code");',
-    'if (name !== "code" || original !== undefined) define(error, name, value, name === "code");',
+  fault("a replay keeps only an error's message", "decisions: the test of an error changed", [
+    "src/work/tasks/run/errors/copied-errors.ts",
+    "return this.#revive(step).error;",
+    "return new Error(this.#revive(step).error.message);",
   ]),
   fault("a retry forgets the position of a failed step", "identity: a call got another's result", [
     RETRY_PLAN,
