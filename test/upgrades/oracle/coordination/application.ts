@@ -107,7 +107,7 @@ export class Application {
   }
 
   /** @param client default: one that no activity has, with every permission and the lowest latency */
-  connect(client = -1): Process {
+  connect(client = -1, onRequest: () => void = () => this.journal.countRequest()): Process {
     const { script, latenciesMs = {}, limited = [] } = this.#scenario;
     const { store, rate, process: machine } = this.#world.client();
     // Each simulated clock starts at the same Unix time.
@@ -123,7 +123,7 @@ export class Application {
     for (const method of REQUESTS) {
       const send = store[method].bind(store);
       store[method] = (...request) => {
-        this.journal.countRequest();
+        onRequest();
         return send(...request);
       };
     }

@@ -18,8 +18,8 @@ export interface Report {
   append(what: string, value: string): void;
   /** Records the text that `call` returns, "ok" or its error's code, and returns that too. */
   result(what: string, call: () => Promise<unknown>): Promise<string>;
-  /** Records a duration, or the longest of several. */
-  measure(what: string, ms: number): void;
+  /** Records a duration or another cost, or the highest of several. */
+  measure(what: string, cost: number): void;
   timed<T>(what: string, call: () => Promise<T>): Promise<T>;
 }
 
@@ -55,8 +55,8 @@ export class Journal {
 
   reportOf({ kind, label }: Activity, latencyMs: number): Report {
     const named = (what: string): string => `${kind} ${label}: ${what}`;
-    const measure = (what: string, ms: number): void => {
-      const value = Math.max(Math.round(ms), this.measures.get(named(what))?.value ?? 0);
+    const measure = (what: string, cost: number): void => {
+      const value = Math.max(Math.round(cost), this.measures.get(named(what))?.value ?? 0);
       if (!this.#isClosed) this.measures.set(named(what), { value, slack: SLACK_OF_HOPS * latencyMs + SLACK_MS });
     };
     return {

@@ -29,26 +29,35 @@ export async function admit({ process, activity, report }: Actor): Promise<strin
   return tally(await Promise.all(calls));
 }
 
-/** Calls without a break, far below the limit, while other clients do the same. */
-export async function hammer({ process, activity, report }: Actor): Promise<string> {
-  const { name, count = 1, limit = 1_000 } = activity;
-  const limiter = process.q.rateLimiter(name, { limit, windowMs: 60_000 });
+/**
+ * Calls without a break, far below the limit, while other clients do the same. A faster version makes more calls, so this
+ * has its own process, whose costs count for each call.
+ */
+export async function hammer({ app, activity, report }: Actor): Promise<string> {
+  const { name, client = 0, forMs = 1, limit = 10_000 } = activity;
+  let requests = 0;
+  const { q, store } = app.connect(client, () => requests++);
+  const limiter = q.rateLimiter(name, { limit, windowMs: 60_000 });
   const outcomes: string[] = [];
-  // Near and far clients are busy for about the same time.
-  const calls = count / process.latencyMs;
-  await report.timed("all calls", async () => {
-    while (outcomes.length < calls) outcomes.push(await verdictOf(limiter.tryAcquire({ timeoutMs: 3_000 })));
-  });
-  return tally(outcomes);
+  while (store.clock.now() < forMs) outcomes.push(await verdictOf(limiter.tryAcquire()));
+  report.measure("ms for each call", store.clock.now() / outcomes.length);
+  report.measure("requests for 100 calls", (100 * requests) / outcomes.length);
+  return [...new Set(outcomes)].join(", ");
 }
 
 /**
- * Gives up on the calls that open a window, while another client uses up the quota. How far such a call gets depends on
- * the version's round trips, so this reports only whether the quota was kept.
+ * Gives up on the calls that open a window, at each of their hops, while another client uses up the quota. How far such a
+ * call gets depends on the version's round trips, so this reports only whether the quotas were kept.
  */
-export async function exhaust({ app, process, activity }: Actor): Promise<string> {
-  const { count = 1, waitHops = 0.5, stalls, fault } = activity;
-  const [name] = limitersOf(activity);
+export async function exhaust({ app, activity, report }: Actor): Promise<string> {
+  const verdicts = limitersOf(activity).map((name, hop) =>
+    exhaustOne({ app, process: app.connect(activity.client ?? 0), activity, report }, name, hop + 0.5),
+  );
+  return [...new Set(await Promise.all(verdicts))].sort().join(", ");
+}
+
+async function exhaustOne({ app, process, activity }: Actor, name: string, waitHops: number): Promise<string> {
+  const { count = 1, stalls, fault } = activity;
   const other = app.connect();
   const outcomes: string[] = [];
   const useUp = async (afterMs: number): Promise<void> => {

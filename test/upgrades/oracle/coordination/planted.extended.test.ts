@@ -71,6 +71,13 @@ const sharesLeases: Plant = ({ store }) => {
   );
 };
 
+const starvesRaisedLimit: Plant = (q) =>
+  wrap(q, "rateLimiter", (rateLimiter, name, options) => {
+    const limiter = rateLimiter(name, options);
+    if (options.limit > 10_000) wrap(limiter, "tryAcquire", (tryAcquire) => pause(q, 300).then(() => tryAcquire()));
+    return limiter;
+  });
+
 const needsAnotherPrefix: Plant = (q) =>
   wrapGuardedPuts(q, async (_held, put, ...rest) => {
     await q.store.txn({ compare: [], success: [], failure: [putOp("order/", "")] });
@@ -108,6 +115,7 @@ const PLANTED: readonly (readonly [string, Plant, RegExp])[] = [
   ["a cancelled write announces the leader again", rewritesHeldKey, /^observe: leaders/],
   ["a late response ends an open window", revokesOpenWindow, /^exhaust: end.*admits too many/s],
   ["limiters that share a lease fail their documented role", sharesLeases, /^admit: end.*PERMISSION_DENIED/s],
+  ["a raised limit starves at a busy limiter", starvesRaisedLimit, /^hammer: ms for each call/],
   ["a guarded write needs an undocumented prefix", needsAnotherPrefix, /^(lock|lead): write.*PERMISSION_DENIED/s],
   ["a taken ID is refused late", refusesLate, /^register: ms of register \(/],
   ["a partition moves before its owner has saved", releasesBeforeSave, /^partition \d/],

@@ -13,8 +13,12 @@ import { type Activity, FEATURE_OF } from "./scenario.ts";
 export const SERVICE = "shop";
 export const DATA = "data/";
 
+/** The one-way trips of a call that opens a window: a read, a grant, a count and a renewal. */
+const OPENING_HOPS = 8;
+
 /** The names of the limiters that an activity calls. Its own is the last. */
-export function limitersOf({ label, name = `quota-${label}`, others = 0 }: Activity): string[] {
+export function limitersOf({ kind, label, name, others = 0 }: Activity): string[] {
+  if (kind === "exhaust") return Array.from({ length: OPENING_HOPS }, (_, hop) => `quota-${label}-${hop}`);
   return [...Array.from({ length: others }, (_, index) => `user-${index}`), name];
 }
 

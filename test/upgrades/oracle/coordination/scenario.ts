@@ -54,7 +54,6 @@ export interface Activity {
   readonly instanceId?: string;
 }
 
-/** As many more use a busy limiter. They have no faults, which a faster version would escape. */
 const CLIENTS = 3;
 export const FEATURE_OF: Readonly<Partial<Record<Kind, Feature>>> = {
   lock: "lock",
@@ -75,7 +74,7 @@ const HOLDS_MS = [200, 1_100, 2_500, 6_000];
 const WRITE_FAULTS = ["aborted", "timed out", "applied", "lost", "late"] as const;
 
 type Draft = Omit<Activity, "label">;
-/** Returns activities that begin together. */
+/** Returns the activities of one slot. Their `atMs` counts from its start. */
 type Draw = (random: Seeded) => Draft[];
 
 function sometimes<T extends object>(random: Seeded, oneIn: number, fields: T): Partial<T> {
@@ -138,16 +137,16 @@ const hammer: Draw = (random) =>
   Array.from({ length: 2 + random.below(3) }, (_, index) => ({
     kind: "hammer",
     name: "busy",
-    client: CLIENTS + (index % CLIENTS),
-    count: 60,
-    limit: random.pick([1_000, 1_000, 2_000]),
+    // The first one opens the window in every timing.
+    atMs: index === 0 ? 0 : 100,
+    forMs: index === 0 ? 500 : 400,
+    limit: index < 2 ? 10_000 : random.pick([10_000, 20_000]),
   }));
 
 const exhaust: Draw = (random) => [
   {
     kind: "exhaust",
     count: random.pick([1, 1, 3]),
-    waitHops: random.below(9) + 0.5,
     ...random.pick([
       {},
       { aborts: true },
@@ -193,12 +192,12 @@ export function scenarioOf(seed: number): Scenario {
     const draw = slot === 0 ? theme[0] : random.below(5) === 0 ? fault : random.pick(draws);
     for (const draft of draw(random)) {
       // A fault hits a client that has just been active.
-      const client = draw === fault ? random.pick(script.slice(-2)).client % CLIENTS : random.below(CLIENTS);
-      const place = { label: script.length + 1, atMs: slot * SLOT_MS, client };
-      script.push({ ...place, ...draft, ...sometimes(random, 25, { isForbidden: true }) });
+      const client = draw === fault ? random.pick(script.slice(-2)).client : random.below(CLIENTS);
+      const place = { label: script.length + 1, atMs: slot * SLOT_MS + (draft.atMs ?? 0), client };
+      script.push({ ...draft, ...place, ...sometimes(random, 25, { isForbidden: true }) });
     }
   }
-  const clients = Array.from({ length: 2 * CLIENTS }, (_, client) => client);
+  const clients = Array.from({ length: CLIENTS }, (_, client) => client);
   return {
     script,
     latenciesMs: Object.fromEntries(clients.map((client) => [client, random.pick([1, 1, 3, 12])])),
