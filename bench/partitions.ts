@@ -79,8 +79,11 @@ async function measureCost(): Promise<Row[]> {
   using owner = (await RoomProcess.start(store.url)).own("cost", LONG_TTL_MS);
   const rooms = q.partitions("cost", { count: COUNT });
   await keyOf(rooms, owner.url, COUNT);
+  const post = async (key: string, signal: AbortSignal | null): Promise<string> =>
+    await textOf(await fetch(`${owner.url}/cost/nothing/${key}`, { method: "POST", signal }));
   const subjects = [
-    async (key: string) => await textOf(await fetch(`${owner.url}/cost/nothing/${key}`, { method: "POST" })),
+    (key: string) => post(key, null),
+    (key: string) => post(key, new AbortController().signal),
     (key: string) => callRoom(rooms, "nothing", key),
     (key: string) => callRoom(rooms, "nothing", key, { idempotent: true }),
   ].map((call) => ({ call, micros: [] as number[] }));
@@ -102,11 +105,13 @@ async function measureCost(): Promise<Row[]> {
   }
   unsubscribe("quorate:call", countRequest);
   // Means, because one block pays for the garbage of several.
-  const [plain = 0, ...routed] = subjects.map(({ micros }) => micros.reduce((sum, each) => sum + each) / micros.length);
+  const [plain = 0, abortable = 0, ...routed] = subjects.map(
+    ({ micros }) => micros.reduce((sum, each) => sum + each) / micros.length,
+  );
   return [
     ...routed.map((micros, at) => ({
       workload: `${at === 0 ? "A routed call" : "An idempotent call"}, CPU time to a plain \`fetch\``,
-      result: `${(micros / plain).toFixed(2)} (${micros.toFixed(0)} to ${plain.toFixed(0)} µs)`,
+      result: `${(micros / plain).toFixed(2)} (${micros.toFixed(0)} to ${plain.toFixed(0)} µs; ${abortable.toFixed(0)} µs with a signal)`,
       target: "At most 1.2",
       isMet: micros / plain <= 1.2,
     })),
