@@ -116,6 +116,36 @@ for (const [sent, winner] of [
   });
 }
 
+test("a message that came first wins, although the limit is over and only an early member is left", async () => {
+  const parent = async (_, task, rows) => {
+    await rows.add("page", () => [{ input: 0 }, { input: 1, delayMs: LIMIT_MS / 2 }]);
+    return (await task.race({ late: TIMERS.sleep(task), settled: rows.settled(), abort: task.receive("abort") }))
+      .winner;
+  };
+  const rowOptions = { keepMsByState: { done: 5_000 } };
+  const { run, world, startParent, startRows, submit, broken } = setUp(parent, { rowOptions });
+  broken.add(0);
+  startRows();
+  const { worker } = startParent();
+  const task = await submit();
+  await run(worker.drain());
+  await run(task.send("abort", true));
+  await world.advance(4 * LIMIT_MS);
+  startParent();
+  assert.equal(await run(task.result()), "abort");
+});
+
+test("a message that came first wins after a busy time, also beside a sleep that is over at once", async () => {
+  const busy = (task) => task.sleep("busy", LIMIT_MS);
+  const { run, world, startParent, startRows, submit } = setUp(racing((task) => task.sleep("limit", 0), busy));
+  startParent();
+  const task = await submit();
+  await run(task.send("abort", true));
+  await world.advance(1_000);
+  startRows();
+  assert.equal(await run(task.result()), "abort");
+});
+
 test("a cached run reads its group before a timer ends, although no report has come", async () => {
   const { run, connect, startParent, startRows, submit, parentRuns } = setUp(racing(TIMERS.sleep));
   const client = connect();

@@ -20,6 +20,8 @@ export interface Ending {
   readonly at: number;
   /** Set if a group has settled at an unknown time up to `at`. */
   readonly isUndated?: boolean | undefined;
+  /** When a member of that group has finished. Later ones may have expired. */
+  readonly notBefore?: number | undefined;
   readonly fields: Pick<Step, "state"> &
     Partial<Pick<Step, "value" | "message" | "error" | "thrownCause" | "isReplaceable">>;
   readonly consumed: readonly ByteString[];
@@ -151,7 +153,7 @@ function precedeOverdueWaits<Entry extends readonly [OpenWait, Ending]>(endings:
 }
 
 /**
- * A group whose time of settling is unknown follows a message that may have come first, and precedes all timers.
+ * A group whose time of settling is unknown follows a message that may have come first, and precedes the timers that it may have beaten.
  * If a timer precedes that message, the message cannot win either way.
  */
 function placeUndated<Entry extends readonly [OpenWait, Ending]>(
@@ -163,7 +165,8 @@ function placeUndated<Entry extends readonly [OpenWait, Ending]>(
   endings.splice(position, 1);
   if (message !== undefined && (message[1].fields.message?.sentAt ?? NEVER) <= group[1].at)
     position = Math.max(position, endings.indexOf(message) + 1);
-  const timer = endings.findIndex(isTimer);
+  const { notBefore = Number.NEGATIVE_INFINITY } = group[1];
+  const timer = endings.findIndex((each) => isTimer(each) && each[1].at >= notBefore);
   endings.splice(timer < 0 ? position : Math.min(position, timer), 0, group);
 }
 
