@@ -229,3 +229,19 @@ test("a fromJSON that converts its argument in place converts the data of a subc
     assertLost(copy, "preview");
   }
 });
+
+test("an identity map keeps the instances in the fields of a subclass", () => {
+  class Order {
+    id = 1;
+    payment = new Payment(5);
+  }
+  class GiftOrder extends Order {
+    wrap() {}
+  }
+  const known = new Map();
+  const classes = {
+    Payment: { class: Payment, fromJSON: ({ cents }) => new Payment(cents) },
+    Order: { class: Order, fromJSON: (json) => Object.assign(known.getOrInsert(json.id, new Order()), json) },
+  };
+  for (const route of routes(classes)) assert.deepEqual(route(new GiftOrder()).payment, new Payment(5));
+});
