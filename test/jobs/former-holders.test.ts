@@ -63,6 +63,53 @@ scenario("a waiting successor holds up no other task, and its entry does not sho
   assert.equal(await other.result(), "running");
 });
 
+const LIMITS = {
+  concurrency: { perKey: { concurrency: 1 } },
+  rate: { perKey: { concurrency: 1, rate: { limit: 1, windowMs: 60_000 } } },
+};
+
+for (const [limit, options] of Object.entries(LIMITS)) {
+  /** Submits the successor and then another task of its limit key, and checks their starts. */
+  const checkOrder = async ({ q }: TestClient, unique: object, withinMs: number) => {
+    const [type, starts] = [q.tasks.type("t", options), []];
+    const submittedAt = q.store.clock.now();
+    const tasks = [await type.submit("next", { key: "k", ...unique }), await type.submit("later", { key: "k" })];
+    for (const task of tasks) starts.push((await task.result()) - submittedAt);
+    assert.ok(starts[0] < withinMs && starts[0] < starts[1], `they started after ${starts.join(" and ")} ms`);
+  };
+  const startWorker = ({ q }: TestClient) =>
+    work(q.tasks.type("t", options), (input, task) =>
+      input === "first" ? task.receive("never") : q.store.clock.now(),
+    );
+
+  scenario(`with perKey.${limit}, the successor of a suspended workflow starts at once`, async (client) => {
+    startWorker(client);
+    await client.q.tasks.type("t").submit("first", { key: "k", ...REPLACING });
+    await client.sleep(130_000);
+    await checkOrder(client, REPLACING, 200);
+  });
+
+  scenario(`with perKey.${limit}, a successor keeps its turn behind a crashed worker`, async (client, world) => {
+    await (await orphan(client, world)).cancel();
+    startWorker(client);
+    await checkOrder(client, FINISHED, 10_000);
+  });
+}
+
+scenario("a successor leaves the only slot of its limit key to the cleanup", async ({ q, sleep }) => {
+  const [type, events] = [q.tasks.type("t", LIMITS.concurrency), []];
+  const readyAt = q.store.clock.now() + 10_000;
+  work(type, async (input, task) => {
+    if (input === "last") return void events.push("last starts");
+    task.onCancel("undo", () => (q.store.clock.now() < readyAt ? snooze(2_000) : void events.push("undone")));
+    await task.receive("never");
+  });
+  await type.submit("first", { key: "k", ...REPLACING });
+  await sleep(1_000);
+  await (await type.submit("last", { key: "k", ...REPLACING })).result({ timeoutMs: 60_000 });
+  assert.deepEqual(events, ["undone", "last starts"]);
+});
+
 scenario("a long wait is reported, and leaves the only slot to the cleanup", async ({ q, sleep }) => {
   const warnings = [];
   const emit = mock.method(process, "emitWarning", (message, { code }) => warnings.push(`${code} ${message}`));

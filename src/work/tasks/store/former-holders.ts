@@ -1,18 +1,21 @@
 /** Finds the former holders of unique keys that have not ended; see `../format/unique-marker.ts`. */
 
 import type { OperationContext } from "../../../client/context/operation-context.ts";
-import { readKeys } from "../../../client/kv/multi-read.ts";
+import { readNamed } from "../../../client/kv/multi-read.ts";
+import { getOp } from "../../../client/kv/requests.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
-import { decodeRecord, isRecordOf } from "../format/task/format.ts";
+import { isRecordOf } from "../format/task/format.ts";
 import { decodeFormerHolder, type FormerHolder, forgetHolders } from "../format/unique-marker.ts";
+import { lastRunOps } from "./steps/read-steps.ts";
 import { commit } from "./stored-task.ts";
 import type { TaskTypeContext } from "./type-context.ts";
 
-/** A key seldom has more than one entry. */
+/** A key seldom has more than one entry. Each takes three reads, and etcd allows 128 operations in a transaction. */
 export const HOLDERS_PER_READ = 32;
 
 export interface UnfinishedHolder extends FormerHolder {
-  readonly hasSteps: boolean;
+  /** Whether it can end only in another run; see `lastRunOps`. */
+  readonly needsRun: boolean;
 }
 
 /**
@@ -26,16 +29,19 @@ export async function unfinishedHolders(
   ctx: OperationContext,
 ): Promise<readonly UnfinishedHolder[]> {
   const { store, keys } = typeContext;
-  const holders = entries.map(decodeFormerHolder);
-  const reads = holders.flatMap((holder) => (holder === null ? [] : [keys.record(holder.id)]));
-  const records = reads.length === 0 ? undefined : await readKeys(store, reads, ctx);
-  const unfinished = holders.map((holder): UnfinishedHolder | null => {
-    const kv = holder === null ? undefined : records?.get(keys.record(holder.id));
-    if (holder === null || kv === undefined || !isRecordOf(kv.value, holder.messageId)) return null;
-    const record = decodeRecord(kv.key, kv.value);
-    return { ...holder, hasSteps: record.state === "open" && record.hasSteps };
+  const holders = entries.flatMap((entry) => {
+    const holder = decodeFormerHolder(entry);
+    return holder === null ? [] : [{ entry, id: holder.id, messageId: holder.messageId }];
   });
-  const stale = entries.filter((_, at) => unfinished[at] === null);
+  const reads = holders.map(({ id }) => ({ record: getOp(keys.record(id)), work: lastRunOps(keys, id) }));
+  const found = reads.length === 0 ? [] : (await readNamed(store, { reads }, ctx)).reads;
+  const unfinished = holders.flatMap((holder, at) => {
+    const { record, work = [] } = found[at] ?? {};
+    const kv = record?.kvs[0];
+    if (kv === undefined || !isRecordOf(kv.value, holder.messageId)) return [];
+    return [{ ...holder, needsRun: work.some(({ kvs }) => kvs.length > 0) }];
+  });
+  const stale = entries.filter((entry) => !unfinished.some((holder) => holder.entry === entry));
   if (stale.length > 0) await commit(typeContext, [forgetHolders(stale)], ctx);
-  return unfinished.filter((holder) => holder !== null);
+  return unfinished;
 }

@@ -365,7 +365,7 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/admin/changes/unique-start.ts",
-        text: "return formerHolder(former.id, former.hasSteps);",
+        text: "return formerHolder(former.id, former.needsRun);",
         replacement: 'return "run";',
       },
     ],

@@ -11,7 +11,7 @@
  */
 
 import { hasCode, OperationContext } from "../../../../client/context/operation-context.ts";
-import { getPrefixOp, readKeys } from "../../../../client/kv/multi-read.ts";
+import { readKeys } from "../../../../client/kv/multi-read.ts";
 import { describeNamed } from "../../../../client/kv/names.ts";
 import { clusterContext } from "../../../../client/session/cluster-context.ts";
 import { outcomeUnknown } from "../../../../client/session/errors.ts";
@@ -26,6 +26,7 @@ import { decodeCleanups } from "../../format/steps/cleanup-marker.ts";
 import { PATHS, type StepData, stepsIn, unfinishedChildren } from "../../format/steps/step-format.ts";
 import type { TaskReference } from "../../format/task/record.ts";
 import { stopGroup } from "../../store/steps/groups.ts";
+import { lastRunOps } from "../../store/steps/read-steps.ts";
 import {
   type ChangeOptions,
   changeOf,
@@ -179,12 +180,8 @@ async function finishCancelled(
   ctx: OperationContext,
 ): Promise<Change | null> {
   const root = typeContext.keys.steps(task.id);
-  const reads = [
-    root + PATHS.cleanups,
-    getPrefixOp(root + PATHS.completions, { keysOnly: true, limit: 1, maxCount: 0 }),
-  ];
   const mayNeedWorker = task.record?.state === "open" && task.record.hasSteps && task.message !== undefined;
-  const found = mayNeedWorker ? await readKeys(typeContext.store, reads, ctx) : null;
+  const found = mayNeedWorker ? await readKeys(typeContext.store, lastRunOps(typeContext.keys, task.id), ctx) : null;
   if (found !== null && found.size > 0) {
     const marker = found.get(root + PATHS.cleanups);
     if (task.position !== "delay" || decodeCleanups(marker?.value).startedAfter !== undefined) return null;

@@ -38,14 +38,18 @@ interface Obstacle {
   readonly ageMs: number;
   /** Whether it is likely to end while the task keeps its claim and its slot. */
   readonly isBrief: boolean;
+  /** Whether it can end without the slot of the task's `perKey` limit, which the task then keeps while it snoozes. */
+  readonly keepsSlot: boolean;
 }
 
-/** Returns whether the task may run or has been cancelled, or else for how many ms it must snooze. */
+type Snooze = { readonly type: "snooze"; readonly delayMs: number; readonly keepsSlot?: true };
+
+/** Returns whether the task may run or has been cancelled, or else how it must snooze. */
 export async function checkUniqueStart(
   typeContext: TaskTypeContext,
   { id, record }: Task,
   signal: AbortSignal,
-): Promise<"run" | "cancelled" | number> {
+): Promise<"run" | "cancelled" | Snooze> {
   if (record?.state !== "open" || record.unique === undefined) return "run";
   const { messageId, unique, hasSteps } = record;
   // A task with steps has started, and its key gains no earlier holders.
@@ -53,7 +57,8 @@ export async function checkUniqueStart(
   const { store } = typeContext;
   const inbox = unique.isReplaceable === true ? store.databaseServer?.inbox : undefined;
   using ctx = clusterContext(store, { signal });
-  if ((await inbox?.moveUpTo(store.clock.wallClock(), ctx.callOptions())) === false) return MIN_SNOOZE_MS;
+  if ((await inbox?.moveUpTo(store.clock.wallClock(), ctx.callOptions())) === false)
+    return { type: "snooze", delayMs: MIN_SNOOZE_MS };
   for (let round = 0; ; round++) {
     const obstacle = await findObstacle(typeContext, { id, messageId, unique }, ctx);
     if (typeof obstacle === "string") return obstacle;
@@ -80,18 +85,19 @@ async function findObstacle(
     ...relays.map((prefix) => getPrefixOp(prefix, { keysOnly: true, limit: 1, maxCount: 0 })),
   ];
   const ageOf = (orderedId: string): number => store.clock.wallClock() - timeOfStamp(orderedId) || 0;
-  const formerHolder = (formerId: string, hasSteps: boolean): Obstacle => ({
+  const formerHolder = (formerId: string, needsRun: boolean): Obstacle => ({
     description: `the end of the cancelled task ${JSON.stringify(formerId)}, which held its unique key: check that task`,
     ageMs: ageOf(messageId),
-    // Its cleanup steps may need this task's slot.
-    isBrief: !hasSteps && ageOf(messageId) < BRIEF_MS,
+    // Its run may need this task's slots.
+    isBrief: !needsRun && ageOf(messageId) < BRIEF_MS,
+    keepsSlot: !needsRun,
   });
   for (;;) {
     const found = await (state.uniqueStartReads ??= startReads(store)).read(reads, ctx, reads.length);
     if (cancels(found.get(keys.cancellation(id))?.value, messageId)) return "cancelled";
     const entries = [...found.values()].filter(({ key }) => key.startsWith(holders));
     const [former] = await unfinishedHolders(typeContext, entries.slice(0, HOLDERS_PER_READ), ctx);
-    if (former !== undefined) return formerHolder(former.id, former.hasSteps);
+    if (former !== undefined) return formerHolder(former.id, former.needsRun);
     // The entries were stale, and may have hidden others.
     if (entries.length > 0) continue;
     // A legacy client writes no entry.
@@ -102,6 +108,7 @@ async function findObstacle(
       description: `a committed tx.submit that may replace it: check the tasks of type ${JSON.stringify(submittingTypeOf(type))}`,
       ageMs: ageOf(relay.slice(-ORDERED_ID_LENGTH)),
       isBrief: true,
+      keepsSlot: false,
     };
   }
 }
@@ -116,10 +123,11 @@ function relayPrefixes(typeContext: TaskTypeContext, { name, isReplaceable }: Un
   return [keys.slots(relayKey), keys.keyed(relayKey)];
 }
 
-function snoozeFor({ store, type }: TaskTypeContext, id: string, { description, ageMs }: Obstacle): number {
+function snoozeFor({ store, type }: TaskTypeContext, id: string, { description, ageMs, keepsSlot }: Obstacle): Snooze {
   if (ageMs >= REPORTED_MS) {
     const problem = `the task ${JSON.stringify(id)} of type ${JSON.stringify(type)} is due, but waits for ${description}`;
     logOf(store.clock).warnOnce(problem, "QUORATE_NO_PROGRESS", `unique start ${type}`, { taskType: type, taskId: id });
   }
-  return Math.min(MAX_SNOOZE_MS, Math.max(MIN_SNOOZE_MS, Math.ceil(ageMs / 4)));
+  const delayMs = Math.min(MAX_SNOOZE_MS, Math.max(MIN_SNOOZE_MS, Math.ceil(ageMs / 4)));
+  return { type: "snooze", delayMs, ...(keepsSlot && { keepsSlot }) };
 }

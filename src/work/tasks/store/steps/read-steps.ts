@@ -1,8 +1,9 @@
 /** Reads the steps and the mailbox of a task, and their archive once it has finished. */
 
 import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
-import { comparison, prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
-import type { ByteString, Compare, KeyValue, LeaseId, RangeRequest } from "../../../../shared/wire/kv.ts";
+import { getPrefixOp } from "../../../../client/kv/multi-read.ts";
+import { comparison, getOp, prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
+import type { ByteString, Compare, KeyValue, LeaseId, RangeRequest, RequestOp } from "../../../../shared/wire/kv.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import { CHUNK_BYTES, CHUNKS_PER_READ, type ReadRange, readChunks } from "../../../storage/chunks.ts";
 import { OUTPUTS } from "../../format/steps/output-format.ts";
@@ -141,4 +142,13 @@ export async function readArchive(
     return null;
   }
   return unpackArchive(prefix, packed, stepBytes);
+}
+
+/** Finds a key if a cancelled task needs another run: for its cleanup steps, or for an SQL transaction that may have committed. */
+export function lastRunOps(keys: TaskTypeContext["keys"], id: string): readonly RequestOp[] {
+  const root = keys.steps(id);
+  return [
+    getOp(root + PATHS.cleanups),
+    getPrefixOp(root + PATHS.completions, { keysOnly: true, limit: 1, maxCount: 0 }),
+  ];
 }
