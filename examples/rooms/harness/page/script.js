@@ -92,7 +92,7 @@ $("form").addEventListener("submit", async (event) => {
   await update();
 });
 
-addEventListener("hashchange", update);
+addEventListener("hashchange", () => void update());
 for (;;) {
   await update();
   await new Promise((resolve) => setTimeout(resolve, POLL_MS));
