@@ -37,6 +37,12 @@ function missed({ older, newer }: Difference): number {
   return before - after;
 }
 
+/** Returns how long the stalls and outages of a plan of coordination last in all. */
+function interruptedMs(plan: string): number {
+  const faults = JSON.parse(plan).script.filter(({ kind }) => kind === "stall" || kind === "outage");
+  return faults.reduce((sum, { forMs = 0 }) => sum + forMs, 0);
+}
+
 export const INTENDED: readonly Intended[] = [
   // Workflows
   {
@@ -81,11 +87,21 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     part: "coordination",
+    scenario: /"fault":"(aborted|timed out)"/,
+    fact: /^(lock|lead): write 1 that gives up after an unknown outcome$/,
+    // It gives up while the earlier write is being stopped, so it is never sent.
+    older: /^(OUTCOME_UNKNOWN|UNAVAILABLE)$/,
+    newer: /^(TIMEOUT|ABORTED)$/,
+    changelog: "It is [applied before the next one, or never]",
+    plan: '{"script":[{"kind":"lock","label":1,"name":"a","forMs":1100,"fault":"lost"},{"kind":"lock","label":2,"name":"b","atMs":700,"fault":"aborted"}]}',
+  },
+  {
+    part: "coordination",
     scenario: /"outage"/,
     fact: /^(lock|lead|own): .*write.* after an unknown outcome$/,
     older: "UNAVAILABLE",
-    // The outage or the session can end during the wait.
-    newer: /^(TIMEOUT|ok|FENCED|SESSION_LOST)$/,
+    // The outage, the session or the process can end during the wait.
+    newer: /^(TIMEOUT|ok|FENCED|SESSION_LOST|\(none\))$/,
     changelog: "If that next write has a `timeoutMs`, it waits that long for an outage to end",
     plan: '{"script":[{"kind":"lock","label":1,"name":"a","forMs":1100,"fault":"lost"},{"kind":"outage","label":2,"atMs":700,"forMs":4400}]}',
   },
@@ -105,8 +121,8 @@ export const INTENDED: readonly Intended[] = [
     fact: "register: ms of register at its holder's address",
     older: /^\d+$/,
     newer: /^\d+$/,
-    // A live holder is recognized within the session's TTL.
-    holds: ({ older, newer }) => Number(newer) - Number(older) < 3_000,
+    // A live holder is recognized within the session's TTL, once the caller can run and reach the store.
+    holds: ({ scenario, older, newer }) => Number(newer) - Number(older) < 3_000 + interruptedMs(scenario),
     changelog: "A live one with all three gives `TAKEN` after its next renewal.",
     plan: '{"script":[{"kind":"register","label":1,"name":"a","forMs":6000},{"kind":"register","label":2,"name":"a","atMs":700,"client":1}]}',
   },

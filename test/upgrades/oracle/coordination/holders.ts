@@ -119,7 +119,7 @@ async function put(
 ): Promise<string> {
   const givesUp = fault === "aborted" || fault === "timed out";
   const options = givesUp ? patienceOf(process, { waitHops: 0.5, aborts: fault === "aborted" }) : { timeoutMs: 1_000 };
-  const name = process.isInDoubt ? `${what} after an unknown outcome` : what;
+  const name = `${what}${givesUp ? " that gives up" : ""}${process.isInDoubt ? " after an unknown outcome" : ""}`;
   using _fault = injected(process, fault, key);
   const outcome = await report.result(name, () =>
     report.timed(name, () => process.q.guard(held).put(key, value, options)),
