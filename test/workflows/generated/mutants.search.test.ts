@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { instructionsIn } from "../../../src/simulator/cluster/steps/script.ts";
-import { DIMENSIONS, planOf } from "./combinations/dimensions.ts";
+import { planOf } from "./combinations/dimensions.ts";
 import { runPlan } from "./combinations/run.ts";
 import { loadLibrary, loadMemoryLibrary } from "./library.ts";
 import { COMBINATION_FAULTS, checkoutWith, PROGRAM_FAULTS } from "./mutants.ts";
@@ -36,7 +36,7 @@ for (const fault of COMBINATION_FAULTS) {
     const library = await loadMemoryLibrary(checkoutWith(fault));
     const seen = new Set();
     for (let seed = 0; seed < 100; seed++) {
-      for (const { kind } of (await runPlan(library, planOf(seed, DIMENSIONS))).findings) seen.add(kind);
+      for (const { kind } of (await runPlan(library, planOf(seed))).findings) seen.add(kind);
       if (seen.has(fault.kind)) return t.diagnostic(`seed ${seed}`);
     }
     assert.fail(`found only: ${[...seen].join("; ")}`);

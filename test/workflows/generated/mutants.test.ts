@@ -4,5 +4,5 @@ import { test } from "node:test";
 import { COMBINATION_FAULTS, PROGRAM_FAULTS, patchedFiles } from "./mutants.ts";
 
 test("the patch of each fault applies", () => {
-  for (const fault of [...PROGRAM_FAULTS, ...COMBINATION_FAULTS]) assert.equal(patchedFiles(fault).length, 1);
+  for (const fault of [...PROGRAM_FAULTS, ...COMBINATION_FAULTS]) assert.doesNotThrow(() => patchedFiles(fault));
 });

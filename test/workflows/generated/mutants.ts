@@ -63,11 +63,20 @@ export const PROGRAM_FAULTS: readonly Fault[] = [
 ];
 
 export const COMBINATION_FAULTS: readonly Fault[] = [
-  fault("a resumption writes a key twice", "workers: a worker crashed", [
-    "src/work/tasks/format/transitions.ts",
-    "return this.#move(target, fields, this.#put(next), deletePrefixOp(keys.notices(id)));",
-    "return this.#move(target, fields, this.#put(next), this.#put(next), deletePrefixOp(keys.notices(id)));",
-  ]),
+  fault(
+    "a suspension that writes a key twice stops the worker",
+    "workers: a worker crashed",
+    [
+      "src/work/tasks/format/transitions.ts",
+      "if (hasNotices) success.push(deletePrefixOp(notices));",
+      "if (hasNotices || isCleaningUp) success.push(this.#put(record));",
+    ],
+    [
+      "src/work/tasks/worker/task-settler.ts",
+      'if (!(error instanceof QuorateError) || hasCode(error, "CLOSED")) throw error;',
+      'if (!(error instanceof QuorateError) || hasCode(error, "CLOSED", "DUPLICATE_KEY")) throw error;',
+    ],
+  ),
   fault("a retry replaces the finished child of a call", "once: a finished child ran again", [
     RETRY_PLAN,
     "(step === first ? !hasFailed(step) : firstStartOf(step) > end)",
