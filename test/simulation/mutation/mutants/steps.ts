@@ -198,7 +198,9 @@ export const steps: readonly Mutant[] = [
     description: "A suspended task is cancelled without a worker, so its cleanup steps never run.",
     source: "the documentation of RunningTask.onCancel",
     profile: "scenario cleanup",
-    patches: [{ file: `${tasks}/admin/changes/cancel.ts`, text: "    root + PATHS.cleanups,\n", replacement: "" }],
+    patches: [
+      { file: `${tasks}/store/steps/read-steps.ts`, text: "    getOp(root + PATHS.cleanups),\n", replacement: "" },
+    ],
   },
   {
     ...common,
