@@ -186,6 +186,13 @@ export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = 
     type.start();
     await handle.send("message", 1);
     assert.equal(await handle.result(), 1);
+    // The second task waits for the former holder of its unique key.
+    const unique = { key: "key", until: "finished", onConflict: "replace" } as const;
+    const first = await type.submit(null, { unique });
+    while ((await first.status()).state !== "running" && (await first.status()).stage !== "suspended") await sleep(10);
+    const second = await type.submit(null, { unique });
+    await second.send("message", 2);
+    assert.equal(await second.result(), 2);
   },
   "Tasks with `keepLatest`": async ({ q, age }) => {
     const type = q.tasks.define("name", (n: number) => n, { keepLatest: { done: 1 } });
