@@ -10,6 +10,7 @@ import { missing } from "../../support/programs.ts";
 import { releasedSql } from "../../support/released-schema.ts";
 import { open, take, until, warningsWith, watchPrefix } from "./clients.ts";
 
+const ignore = (_: Connection): unknown => undefined;
 const times = (length: number, make) => Array.from({ length }, (_, n) => make(n));
 const codeOf = (call: Promise<unknown>) =>
   call.then(
@@ -28,16 +29,17 @@ test("shared writes", { skip: missing(POSTGRES), timeout: 400_000 }, async (t) =
     open(url, { schema: "quorate", maxConnections: 1, ...options });
   const versions = async (prefix: string) =>
     (await server.query(`SELECT version::int FROM quorate.kv WHERE key LIKE '${prefix}%'`)).map((row) => row.version);
-  const seen = { shared: 0, onResponse: (_: Connection): unknown => undefined };
+  const seen = { shared: 0, onRequest: ignore, onResponse: ignore };
   const query = Reflect.get(Connection.prototype, "query");
   t.mock.method(Connection.prototype, "query", async function (text, values, name) {
     const isShared = text.includes(".write_shared(") && text.startsWith("CALL");
     if (isShared) seen.shared++;
+    if (isShared) await seen.onRequest(this);
     const rows = await query.call(this, text, values, name);
     if (isShared) await seen.onResponse(this);
     return rows;
   });
-  t.beforeEach(() => Object.assign(seen, { shared: 0, onResponse: () => undefined }));
+  t.beforeEach(() => Object.assign(seen, { shared: 0, onRequest: ignore, onResponse: ignore }));
 
   await t.test("a lone write has its own statement, and up to 8 that wait share one", async () => {
     await using q = await connect();
@@ -121,6 +123,23 @@ test("shared writes", { skip: missing(POSTGRES), timeout: 400_000 }, async (t) =
     assert.deepEqual(results.slice(1), ["OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN", "OUTCOME_UNKNOWN"]);
     assert.deepEqual(await versions("lost/"), [1, 1, 1, 1]);
   });
+
+  await t.test(
+    "if the server has ended the session before a statement, its writes use the next connection",
+    async () => {
+      await using q = await connect();
+      seen.onRequest = async (connection) => {
+        seen.onRequest = ignore;
+        // As from a pooler that has no server: the error arrives before the end of the connection does.
+        t.mock.method(connection.client, "query", () =>
+          Promise.reject(new Error("Connection terminated unexpectedly")),
+        );
+        throw Object.assign(new Error("query_wait_timeout"), { code: "08P01", severity: "FATAL" });
+      };
+      assert.deepEqual(await Promise.all(times(4, (n) => put(q, `ended/${n}`))), ["ok", "ok", "ok", "ok"]);
+      assert.deepEqual(await versions("ended/"), [1, 1, 1, 1]);
+    },
+  );
 
   await t.test("only one shared statement waits for the write lock, so a lone write overtakes the others", async () => {
     const { writeLock } = schemaNamed("quorate");
