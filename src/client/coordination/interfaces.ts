@@ -6,7 +6,7 @@ import type { Capabilities } from "./capabilities.ts";
 import type { CounterLayout, CounterOptions } from "./counter-options.ts";
 import type { HeldLock, HoldOptions } from "./held-lock.ts";
 import type { KeepLeadingOptions, LeaderWork } from "./keep-leading.ts";
-import type { RateLimiterOptions } from "./rate-limiter.ts";
+import type { RateLimiterOptions } from "./rate-limit/options.ts";
 import type { AcquireOptions } from "./semaphore.ts";
 
 export type { LockHolder } from "../../errors.ts";
