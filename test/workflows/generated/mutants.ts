@@ -45,11 +45,17 @@ export const PROGRAM_FAULTS: readonly Fault[] = [
     "return this.#revive(step).error;",
     "return new Error(this.#revive(step).error.message);",
   ]),
-  fault("a retry forgets the position of a failed step", "identity: a call got another's result", [
-    RETRY_PLAN,
-    "...(followed.has(step) && {",
-    "...(false && {",
-  ]),
+  fault(
+    "a retry ignores the steps that have followed a failure",
+    "identity: a call got another's result",
+    [RETRY_PLAN, "const followers = followersOf(id, repeated, kept);", "const followers = null;"],
+    [RETRY_PLAN, "const orderOf = orderAfter(repeated, kept);", "const orderOf = () => ({});"],
+    [
+      "src/work/tasks/run/divergence/retried-order.ts",
+      "const branches = BranchCheck.of(parts.log.loaded);",
+      "const branches = null;",
+    ],
+  ),
   fault(
     "a retry gives a later message to an earlier receive",
     "messages: moved to a wait that had ended",
