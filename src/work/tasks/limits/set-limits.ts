@@ -1,9 +1,8 @@
 /** Implements `TaskType.setLimits` and `TaskType.limits`. */
 
 import { Backoff } from "../../../client/connection/backoff.ts";
-import type { CallOptions, Store } from "../../../client/connection/store.ts";
-import { type OperationContext, tryOnceIfZeroTimeout } from "../../../client/context/operation-context.ts";
-import { badResponse } from "../../../client/kv/errors.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import { tryOnceIfZeroTimeout } from "../../../client/context/operation-context.ts";
 import { getPrefixOp, opsOf, readNamed, resultsOf } from "../../../client/kv/multi-read.ts";
 import { comparison, deleteOp, getOp, isAbsent, putOp } from "../../../client/kv/requests.ts";
 import { clusterContext } from "../../../client/session/cluster-context.ts";
@@ -20,7 +19,7 @@ import {
 } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { period } from "../../../shared/arguments/times.ts";
-import type { ByteString, RequestOp, TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
+import type { ByteString, RequestOp, TxnResult } from "../../../shared/wire/kv.ts";
 import { checkKeyLengths } from "../../storage/key-lengths.ts";
 import { encodeLimitKey, type TaskKeys } from "../format/task/keys.ts";
 import { decodeOverride, type KeyOverride, type OverrideField, overrideAt } from "../store/options/override-format.ts";
@@ -89,7 +88,7 @@ export async function setLimits(
   const readOps = opsOf(reads);
   const { responses } =
     atLeast === undefined
-      ? await commit(store, requestFor(keys, limitKey, changes, readOps), options)
+      ? await writeInOrder(store, { success: [...writesOf(keys, limitKey, changes), ...readOps] }, options)
       : await extendPause(typeContext, limitKey, changes, readOps, options);
   const { override, slots } = resultsOf(reads, responses.slice(-readOps.length));
   if (changes.pausedUntil !== undefined && slots.count > 0) {
@@ -114,29 +113,18 @@ async function extendPause(
   await settleWrites(store, ctx);
   for (;;) {
     const { kvs } = (await readNamed(store, { pause: getOp(key) }, ctx)).pause;
-    if ((decodeOverride(kvs).pausedUntil ?? 0) >= pausedUntil)
-      return await commit(store, requestFor(keys, limitKey, changes, reads), ctx);
-    const compare = [comparison(key, { modRevision: kvs[0]?.modRevision ?? 0 })];
-    const request = requestFor(keys, limitKey, { ...changes, pausedUntil }, reads);
-    const success: RequestOp[] = [{ type: "txn", request }];
-    const [response] = (await writeInOrder(store, { compare, success }, ctx)).responses;
-    if (response?.type === "txn") return response.result;
+    const isLonger = pausedUntil > (decodeOverride(kvs).pausedUntil ?? 0);
+    const compare = isLonger ? [comparison(key, { modRevision: kvs[0]?.modRevision ?? 0 })] : [];
+    const success = [...writesOf(keys, limitKey, isLonger ? { ...changes, pausedUntil } : changes), ...reads];
+    const reply = await writeInOrder(store, { compare, success }, ctx);
+    if (reply.succeeded) return reply;
     await ctx.sleep(backoff.next());
   }
 }
 
-async function commit(store: Store, request: TxnRequest, call: CallOptions | OperationContext): Promise<TxnResult> {
-  const [response] = (await writeInOrder(store, { success: [{ type: "txn", request }] }, call)).responses;
-  if (response?.type !== "txn") throw badResponse("transaction", response?.type);
-  return response.result;
-}
-
-function requestFor(
-  keys: TaskKeys,
-  limitKey: ByteString,
-  { concurrency, rate, pausedUntil }: KeyLimitChanges,
-  reads: readonly RequestOp[],
-): TxnRequest {
+/** The fields are not written in a nested transaction, to which etcd 3.4 applies neither a role's permissions nor its quota. */
+function writesOf(keys: TaskKeys, limitKey: ByteString, changes: KeyLimitChanges): readonly RequestOp[] {
+  const { concurrency, rate, pausedUntil } = changes;
   const prefix = keys.override(limitKey);
   const fields: Record<OverrideField, number | null | undefined> = {
     concurrency,
@@ -147,12 +135,12 @@ function requestFor(
   const writes = Object.entries(fields)
     .filter(([, value]) => value !== undefined)
     .map(([name, value]) => (value === null ? deleteOp(prefix + name) : putOp(prefix + name, `${value}`)));
-  const success = [...writes, ...reads];
-  if (rate === undefined) return { compare: [], success, failure: [] };
+  if (rate === undefined) return writes;
   // The open window has the old length. If it were a day, the new rate would not apply until tomorrow.
   const lengthKey = `${prefix}windowMs`;
   const hasSameLength = rate === null ? isAbsent(lengthKey) : comparison(lengthKey, { value: `${fields.windowMs}` });
-  return { compare: [hasSameLength], success, failure: [deleteOp(keys.window(limitKey)), ...success] };
+  const request = { compare: [hasSameLength], success: [], failure: [deleteOp(keys.window(limitKey))] };
+  return [{ type: "txn", request }, ...writes];
 }
 
 export async function readLimits(
