@@ -2,7 +2,7 @@
  * A session's generation key, `session/<lease>`. A write that compares its modification revision can be applied only
  * until the key is written again, which is how a client stops a write whose outcome it does not know.
  *
- * The key is attached to the session's lease, and is absent (revision 0) until the first unknown outcome. It is absent
+ * The key is attached to the session's lease, and is absent (revision 0) until its first advance. It is absent
  * again after the session, so such a write must also depend on the lease, or on a key that is attached to it.
  */
 

@@ -19,6 +19,8 @@ import type { Generation } from "./generation.ts";
 import type { SessionSource } from "./session.ts";
 
 const sources = new WeakMap<Store, SessionSource>();
+/** The stores that have left the outcome of such a write unknown. */
+const doubted = new WeakSet<Store>();
 
 /** Chooses the sessions that order the writes to their store. They should outlast an outage. */
 export function orderWritesThrough(writers: SessionSource): void {
@@ -28,9 +30,13 @@ export function orderWritesThrough(writers: SessionSource): void {
 /**
  * Stops the client's earlier writes that are in doubt. `writeInOrder` does that too, but a call that reads first, and
  * may then find nothing to change, must do it before the read.
- * @returns the generation to compare, or null if the writes cannot be ordered
  */
-export async function settleWrites(store: Store, ctx: OperationContext): Promise<Generation | null> {
+export async function settleWrites(store: Store, ctx: OperationContext): Promise<void> {
+  if (doubted.has(store)) await settledGeneration(store, ctx);
+}
+
+/** Returns the generation to compare, or null if the writes cannot be ordered. */
+async function settledGeneration(store: Store, ctx: OperationContext): Promise<Generation | null> {
   const source = sources.get(store);
   if (source === undefined) return null;
   try {
@@ -59,12 +65,14 @@ export async function writeInOrder(
   }
   const { compare = [], success } = request;
   for (;;) {
-    const generation = await settleWrites(store, call);
+    const generation = await settledGeneration(store, call);
     if (generation === null) return await send(store, { compare, success, failure: [] }, call);
     const { revision, isCurrent, key } = generation;
     const ordered = { compare: [...compare, isCurrent], success, failure: [getOp(key)] };
     const reply = await send(store, ordered, call).catch((error: unknown) => {
-      if (isResponseLost(error)) generation.doubt(revision);
+      if (!isResponseLost(error)) throw error;
+      generation.doubt(revision);
+      doubted.add(store);
       throw error;
     });
     if (reply.succeeded) return reply;

@@ -17,7 +17,8 @@
  * that (`fenced-write.ts`; Kleppmann 2016; Jepsen, etcd 3.4.3). The guarantees also assume that the
  * client's clock runs at most 2% slower than the store's.
  *
- * Keys: `session/<lease>`, created only after a write with an unknown outcome. See `generation.ts`.
+ * Keys: `session/<lease>`, created after a write with an unknown outcome, or before an administrative one.
+ * See `generation.ts`.
  */
 
 import type { Clock } from "../../environment.ts";
