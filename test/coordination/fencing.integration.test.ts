@@ -13,13 +13,14 @@ import { eventually } from "../support/eventually.ts";
 import { MemberProcess } from "../support/member-process.ts";
 import { freePorts } from "../support/ports.ts";
 import { missingPostgres, startPostgres } from "../support/postgres-service.ts";
-import { missingTarget, type TargetName } from "../support/target.ts";
+import { ETCD_TARGETS, missingTarget, type TargetName } from "../support/target.ts";
 import { delay } from "./late-request.ts";
 
 const CALL = { timeoutMs: 60_000 };
 const PATIENT = { sessionTtlMs: 120_000, connectTimeoutMs: 60_000 };
 const PASSWORD = "s3cret";
 const READ_WRITE = ["chat/", "txn/write/chat/", "lock/room//", "session/", "queue/mail//"];
+const READ_ONLY = ["txn/", "report/", "task/report//"];
 
 async function checkFencing(t: TestContext, q: Quorate): Promise<void> {
   const log = q.kv.namespace("chat/").of(json<number>());
@@ -63,6 +64,21 @@ async function checkFencing(t: TestContext, q: Quorate): Promise<void> {
   for (const write of [...writes, () => log.delete("a", fenced), () => log.transaction((tx) => tx.get("a"), fenced)])
     await assert.rejects(write(5), { code: "FENCED" });
   assert.equal(await read(), undefined);
+}
+
+/** etcd 3.4 checks no permissions in a nested transaction, so these calls must not nest their writes. */
+async function checkRefusals(q: Quorate): Promise<void> {
+  await using lock = await q.lock("room").acquire(CALL);
+  const fenced = { ...CALL, lock };
+  const writes = [
+    () => q.kv.put("report/a", "", CALL),
+    () => q.kv.put("report/a", "", fenced),
+    () => q.kv.if({ key: "report/a", exists: false }).then(put("report/a", "")).commit(fenced),
+    () => q.kv.transaction(async (tx) => tx.put("report/a", ""), fenced),
+    () => q.tasks.type("report").setLimits("k", { rate: { limit: 1, windowMs: 1_000 } }, CALL),
+    () => q.tasks.type("report").setLimits("k", { pausedAtLeastUntil: 8e15 }, CALL),
+  ];
+  for (const write of writes) await assert.rejects(write, { code: "PERMISSION_DENIED" }, String(write));
 }
 
 /** Starts three members that serve TLS, and creates the user `app`. */
@@ -113,9 +129,10 @@ async function secureCluster(t: TestContext, target: TargetName) {
     await auth("user/add", { name, password: PASSWORD });
     await auth("user/grant", { user: name, role: name });
   }
-  for (const prefix of [...READ_WRITE, "txn/"]) {
+  for (const prefix of [...READ_WRITE, ...READ_ONLY]) {
     const range = { key: btoa(prefix), range_end: btoa(`${prefix.slice(0, -1)}0`) };
-    await auth("role/grant", { name: "app", perm: { ...range, permType: prefix === "txn/" ? "READ" : "READWRITE" } });
+    const permType = READ_ONLY.includes(prefix) ? "READ" : "READWRITE";
+    await auth("role/grant", { name: "app", perm: { ...range, permType } });
   }
   await auth("enable", {});
   const connectTo = (...through: MemberProcess[]) =>
@@ -129,7 +146,7 @@ async function secureCluster(t: TestContext, target: TargetName) {
 test("three members with TLS and roles", { timeout: 300_000 }, async (t) => {
   const { members, http, connectTo } = await secureCluster(t, "quorate");
   await using q = await connectTo(...members);
-  await assert.rejects(q.kv.put("elsewhere", "", CALL), { code: "PERMISSION_DENIED" });
+  await checkRefusals(q);
   await checkFencing(t, q);
 
   await t.test("a paused follower drops and counts a plain write that was cancelled meanwhile", async () => {
@@ -148,12 +165,14 @@ test("three members with TLS and roles", { timeout: 300_000 }, async (t) => {
   });
 });
 
-test("etcd with TLS and roles", { skip: missingTarget("etcd"), timeout: 300_000 }, async (t) => {
-  const { members, connectTo } = await secureCluster(t, "etcd");
-  await using q = await connectTo(...members);
-  await assert.rejects(q.kv.put("elsewhere", "", CALL), { code: "PERMISSION_DENIED" });
-  await checkFencing(t, q);
-});
+for (const target of ETCD_TARGETS) {
+  test(`${target} with TLS and roles`, { skip: missingTarget(target), timeout: 300_000 }, async (t) => {
+    const { members, connectTo } = await secureCluster(t, target);
+    await using q = await connectTo(...members);
+    await checkRefusals(q);
+    await checkFencing(t, q);
+  });
+}
 
 test("PostgreSQL", { skip: missingPostgres("postgres"), timeout: 300_000 }, async (t) => {
   const service = await startPostgres("postgres");

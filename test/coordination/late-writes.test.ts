@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { storeErrors } from "../../src/client/connection/errors.ts";
-import { put } from "../../src/client/kv/conditions.ts";
+import { get, put } from "../../src/client/kv/conditions.ts";
 import { etcdErrors } from "../../src/shared/wire/etcd-errors.ts";
 import { simulated, sleep } from "../data/files/world.ts";
 import { delay } from "./late-request.ts";
@@ -75,6 +75,21 @@ test(
     await q.kv.delete(key, { includeReserved: true });
     await q.kv.put("a", "newest", { lock });
     assert.equal((await q.kv.get("a")).version, 3);
+  }),
+);
+
+test(
+  "an advance of the generation is not taken for a false condition",
+  simulated(async ({ q }) => {
+    const lock = await q.lock("l").acquire();
+    const advance = () => q.kv.put(`session/${lock.session.id.toString(16)}`, "", { lease: lock.session });
+    const create = q.kv.if({ key: "a", exists: false }).then(put("a", "1")).else(get("a"));
+    await advance();
+    assert.equal((await create.commit({ lock })).succeeded, true);
+    await advance();
+    const { succeeded, results } = await create.commit({ lock });
+    assert.deepEqual([succeeded, results], [false, (await create.commit()).results]);
+    assert.equal(results.length, 1);
   }),
 );
 
@@ -235,6 +250,18 @@ for (const [name, { before, late, text, later, holds }] of Object.entries(ADMINI
     }),
   );
 }
+
+test(
+  "a call that finds nothing to change writes nothing",
+  simulated(async ({ q }, world) => {
+    await q.topic("t").group("g").create();
+    await q.schedules.put("s", SCHEDULE);
+    const reader = world.join();
+    reader.store.grantLease = () => assert.fail("a session was opened");
+    await reader.q.topic("t").group("g").create();
+    assert.deepEqual([await reader.q.schedules.resume("s"), await reader.q.schedules.pause("none")], [true, false]);
+  }),
+);
 
 test(
   "a pause takes one request after the client's first, and works without access to session/",

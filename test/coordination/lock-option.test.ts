@@ -94,7 +94,7 @@ test("a permit, a leadership, a multi-lock and another client's lock fence too",
   }
 });
 
-test("a lock leaves room for 125 conditions and 126 operations, and a transaction that only reads has no limit", async () => {
+test("a lock leaves room for 125 conditions and operations, or 128 operations alone, and a transaction that only reads has no limit", async () => {
   const { run, log, lock } = await holder();
   const keys = (length) => Array.from({ length }, (_, n) => `${n}`);
   const commit = (conditions, puts) =>
@@ -105,11 +105,11 @@ test("a lock leaves room for 125 conditions and 126 operations, and a transactio
         .commit({ lock }),
     );
   assert.equal((await commit(125, 125)).succeeded, true);
-  assert.equal((await commit(0, 126)).succeeded, true);
+  assert.equal((await commit(0, 128)).succeeded, true);
   await assert.rejects(commit(126, 1), { code: "TOO_MANY_OPS" });
-  await assert.rejects(commit(0, 127), { code: "TOO_MANY_OPS" });
+  await assert.rejects(commit(0, 129), { code: "TOO_MANY_OPS" });
   const read = (tx) => tx.range({ prefix: "" });
-  assert.equal((await run(log.transaction(read, { lock }))).length, 126);
+  assert.equal((await run(log.transaction(read, { lock }))).length, 128);
   const update = async (tx) => tx.put("sum", (await read(tx)).length);
   await assert.rejects(run(log.transaction(update, { lock })), { code: "TOO_MANY_OPS", message: /125 of each/ });
 });

@@ -246,8 +246,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/session/fenced-write.ts",
-        text: "{ compare, success,",
-        replacement: "{ compare: [], success,",
+        text: "[...fences, ...request.compare]",
+        replacement: "request.compare",
       },
     ],
   },

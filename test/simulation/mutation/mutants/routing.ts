@@ -66,8 +66,8 @@ export const routing: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/session/fenced-write.ts",
-        text: "this.#store.txn({ compare, success, failure }, call)",
-        replacement: "this.#store.txn({ compare: [], success, failure }, call)",
+        text: "[...fences, ...request.compare]",
+        replacement: "request.compare",
       },
     ],
   },
