@@ -12,22 +12,31 @@ import { explain, runSeeds, shrunk } from "./seeds.ts";
 
 process.removeAllListeners("warning");
 
+const SHRUNK_SIZE = 6;
+const sizeOf = ({ program }) => instructionsIn(program.script).length;
+
+async function find(t, library, kind: string, minSize = 0) {
+  const seen = new Set();
+  for await (const [seed, history] of runSeeds(library, 0, 1_500, programOf)) {
+    const kinds = violationsOf(history).map((finding) => finding.kind);
+    if (kinds.includes(kind) && sizeOf(history) > minSize) {
+      t.diagnostic(`seed ${seed}`);
+      return history;
+    }
+    for (const each of kinds) seen.add(each);
+  }
+  return assert.fail(`found only: ${[...seen].join("; ")}`);
+}
+
 for (const fault of PROGRAM_FAULTS) {
   test(`programs find that ${fault.name}`, async (t) => {
     const library = await loadLibrary(checkoutWith(fault));
-    const seen = new Set();
-    for await (const [seed, history] of runSeeds(library, 0, 1_500, programOf)) {
-      for (const { kind } of violationsOf(history)) seen.add(kind);
-      if (!seen.has(fault.kind)) continue;
-      t.diagnostic(`seed ${seed}`);
-      if (!fault.kind.startsWith("identity")) return;
-      const smallest = await shrunk(library, history, fault.kind);
-      const [before, after] = [history, smallest].map(({ program }) => instructionsIn(program.script).length);
-      assert.ok(after < before && after <= 6, explain(smallest));
-      assert.ok(smallest.retries.length > 0);
-      return assert.match(explain(smallest), /another's result.*await task\.step\(/s);
-    }
-    assert.fail(`found only: ${[...seen].join("; ")}`);
+    const isShrunk = fault.kind.startsWith("identity");
+    const history = await find(t, library, fault.kind, isShrunk ? SHRUNK_SIZE : 0);
+    if (!isShrunk) return;
+    const smallest = await shrunk(library, history, fault.kind);
+    assert.ok(sizeOf(smallest) <= SHRUNK_SIZE && smallest.retries.length > 0, explain(smallest));
+    assert.match(explain(smallest), /another's result.*await task\.step\(/s);
   });
 }
 
