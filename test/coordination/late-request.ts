@@ -17,7 +17,8 @@ export async function delay(
   store.txn = (request, options) => {
     const json = JSON.stringify(request, (_, value) => (typeof value === "bigint" ? undefined : value));
     if (!/"type":"(put|deleteRange)"/.test(json) || !json.includes(text)) return txn(request, options);
-    [delayed, store.txn] = [request, txn];
+    delayed = request;
+    store.txn = txn;
     return Promise.reject(storeErrors.outcomeUnknown("txn", new Error("the member is paused")));
   };
   await assert.rejects(call(), { code: "OUTCOME_UNKNOWN" });

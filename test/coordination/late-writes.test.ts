@@ -100,8 +100,8 @@ test(
     const deliver = await delay(store, () => q.kv.put("a", "old", { lock }));
     store.faults.nextWrites("lost");
     await assert.rejects(q.kv.put("a", "new", { lock }), { code: "UNAVAILABLE", message: /^nothing was written/ });
-    const original = store.put;
-    store.put = (...call) => sleep(store.clock, 500).then(() => original.apply(store, call));
+    const original = store.put.bind(store);
+    store.put = (...call) => sleep(store.clock, 500).then(() => original(...call));
     const startedAt = store.clock.now();
     await assert.rejects(q.kv.put("a", "new", { lock, timeoutMs: 100 }), { code: "TIMEOUT" });
     assert.ok(store.clock.now() - startedAt <= 101);
@@ -133,7 +133,7 @@ for (const [kind, noSpace] of Object.entries({
       await q.queue("q").pause();
       const deliver = await delay(store, () => q.kv.put("a", "old", { lock }));
       await delay(store, () => q.queue("q").resume());
-      const original = store.put;
+      const original = store.put.bind(store);
       store.put = () => Promise.reject(noSpace());
       await assert.rejects(q.kv.put("a", "new", { lock }), { code: "NO_SPACE" });
       assert.equal((await q.kv.delete("big", { lock })).deleted, 1);
@@ -154,13 +154,13 @@ for (const between of ["nothing", "a put"]) {
       await files.put("other", "");
       const writer = q.files("set", { storage, session: await q.session() });
       // The put's own cleanup is as slow as its commit.
-      const txn = store.txn;
+      const txn = store.txn.bind(store);
       const other = world.client().store;
       const stuck = [];
       let isStuck = false;
       store.txn = (request, options) => {
         isStuck ||= request.success.some((op) => op.request.value?.includes("checksum"));
-        return isStuck ? new Promise(() => stuck.push(request)) : txn.call(store, request, options);
+        return isStuck ? new Promise(() => stuck.push(request)) : txn(request, options);
       };
       await assert.rejects(writer.put("x", "old", { timeoutMs: 1_000 }), UNKNOWN);
       store.txn = txn;

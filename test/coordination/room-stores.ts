@@ -10,14 +10,14 @@ export interface RoomStore extends AsyncDisposable {
 export const STORES = {
   member: {
     missing: (): false => false,
-    async start(): Promise<RoomStore> {
+    start: async (): Promise<RoomStore> => {
       const cluster = await ClusterUnderTest.start({ size: 1, target: "quorate" });
       return { url: cluster.endpoints[0] as string, [Symbol.asyncDispose]: () => cluster.stop() };
     },
   },
   postgres: {
     missing: (): string | false => missing(POSTGRES),
-    async start(): Promise<RoomStore> {
+    start: async (): Promise<RoomStore> => {
       const server = await PostgresServer.start();
       return { url: server.connectionString, [Symbol.asyncDispose]: () => server.stop() };
     },

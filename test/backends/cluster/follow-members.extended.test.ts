@@ -102,7 +102,7 @@ for (const target of ["quorate", ...ETCD_TARGETS] as const) {
       "--bcrypt-cost=4",
     ]);
     await using _members = {
-      [Symbol.asyncDispose]: async () => void (await Promise.all(members.map((each) => each.end("SIGKILL")))),
+      [Symbol.asyncDispose]: () => Promise.all(members.map((each) => each.end("SIGKILL"))),
     };
     const [given] = members as [MemberProcess];
     const url = given.settings.listenClientUrl;

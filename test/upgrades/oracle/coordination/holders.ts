@@ -71,7 +71,9 @@ export async function own(actor: Actor): Promise<void> {
 
 export async function locate({ process, activity, report }: Actor): Promise<string> {
   const partitions = process.q.partitions(activity.name, PARTITIONS);
-  const owners = await report.timed("ownerOf", () => Promise.all([..."abcdef"].map((key) => partitions.ownerOf(key))));
+  const owners = await report.timed("ownerOf", () =>
+    Promise.all(["a", "b", "c", "d", "e", "f"].map((key) => partitions.ownerOf(key))),
+  );
   return owners.map((owner) => owner?.value ?? "none").join(" ");
 }
 
