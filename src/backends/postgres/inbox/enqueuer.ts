@@ -26,7 +26,7 @@ import type { TaskHandle } from "../../../work/tasks/handle.ts";
 import { TransactionMessage, type TransactionMessageOptions } from "../../../work/tasks/sending-tasks.ts";
 import type { SubmitOptions, TaskSubmission } from "../../../work/tasks/store/options/options.ts";
 import type { TaskTypeContext } from "../../../work/tasks/store/type-context.ts";
-import { needsRelay, type RelayStaging } from "../../../work/tasks/submitting-tasks.ts";
+import { needsRelay, type RelayStaging } from "../../../work/tasks/submit/relay.ts";
 import { TaskType } from "../../../work/tasks/task-type.ts";
 import type { Tasks } from "../../../work/tasks/tasks.ts";
 import { Binding, otherDatabase } from "../binding.ts";

@@ -1,6 +1,6 @@
 /**
  * Task dependencies. A task depends on tasks that were submitted earlier, so only a reused ID can form a cycle
- * (`../admin/changes/dependency-cycles.ts`).
+ * (`../submit/dependency-cycles.ts`).
  *
  *     submit ─▶ blocked: j/<id> holds the message, g/j/<id> the dependencies
  *                  │ all finished                                 │ one failed, was cancelled or expired (join "all")

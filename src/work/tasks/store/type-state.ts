@@ -53,7 +53,7 @@ export class TaskTypeState {
   uniqueStartReads: StartReads | undefined;
   /** The option of the latest handle that has it. */
   whenEnded: WhenEnded | undefined;
-  /** The submissions with `debounce.collect` in flight, by marker (`../admin/changes/collected-submit.ts`). */
+  /** The submissions with `debounce.collect` in flight, by marker (`../submit/collect.ts`). */
   readonly collectors: Map<string, unknown> = new Map();
   /** The read of the encryption mark that concurrent `schedules.put` calls share. */
   markRead: Promise<void> | undefined;

@@ -319,7 +319,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/work/tasks/admin/changes/unique-submit.ts",
+        file: "src/work/tasks/submit/unique.ts",
         text: "write([isMarkerUnchanged, ",
         replacement: "write([",
       },
@@ -364,7 +364,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/work/tasks/admin/changes/unique-start.ts",
+        file: "src/work/tasks/submit/unique-start.ts",
         text: "return formerHolder(former.id, former.needsRun);",
         replacement: 'return "run";',
       },

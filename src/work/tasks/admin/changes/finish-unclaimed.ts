@@ -8,7 +8,7 @@ import { readOpenHistory } from "../../store/history.ts";
 import { archiveUnclaimed } from "../../store/steps/read-steps.ts";
 import { changeOf, commit } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { successorOf } from "./replacement.ts";
+import { successorOf } from "../../submit/replace.ts";
 
 /**
  * Writes the chunks of the task's outcome, and returns the change that finishes it.

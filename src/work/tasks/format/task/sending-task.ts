@@ -1,4 +1,4 @@
-/** The stored form of the tasks of `tx.send` and the relays of `tx.submit`; see `../../sending-tasks.ts` and `../../submitting-tasks.ts`. */
+/** The stored form of the tasks of `tx.send` and the relays of `tx.submit`; see `../../sending-tasks.ts` and `../../submit/relay.ts`. */
 
 import { putOp } from "../../../../client/kv/requests.ts";
 import { murmur53 } from "../../../../client/placement/murmur3.ts";

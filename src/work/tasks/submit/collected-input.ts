@@ -1,15 +1,15 @@
 /** Joins the inputs of submissions with `debounce.collect` into one array, which is an ordinary task's input. */
 
-import { parseStoredText, storedText } from "../../../../client/codec/serialize.ts";
-import { hasCode } from "../../../../client/context/operation-context.ts";
-import { decodeJson } from "../../../../client/kv/codec.ts";
-import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import { decodeStored } from "../../../queue/store/envelope.ts";
-import type { StoredTask } from "../../format/stage.ts";
-import { isJob, withInputTypes } from "../../format/task/format.ts";
-import { encodeJson, type Job } from "../../format/task/record.ts";
-import type { TaskCodec } from "../../store/task-codec.ts";
-import { ciphertextOf, isEncoded } from "../../store/value-envelope.ts";
+import { parseStoredText, storedText } from "../../../client/codec/serialize.ts";
+import { hasCode } from "../../../client/context/operation-context.ts";
+import { decodeJson } from "../../../client/kv/codec.ts";
+import { invalidArgument } from "../../../shared/arguments/check.ts";
+import { decodeStored } from "../../queue/store/envelope.ts";
+import type { StoredTask } from "../format/stage.ts";
+import { isJob, withInputTypes } from "../format/task/format.ts";
+import { encodeJson, type Job } from "../format/task/record.ts";
+import type { TaskCodec } from "../store/task-codec.ts";
+import { ciphertextOf, isEncoded } from "../store/value-envelope.ts";
 
 /** Each write of a task repeats its items, so this bounds its cost. */
 const MAX_COLLECTED_BYTES = 32 << 10;

@@ -1,27 +1,27 @@
 /**
  * Makes a submission with `debounce` or `unique` from an SQL transaction, whose writes cannot depend on the store. As for
- * `tx.send` (`sending-tasks.ts`), the transaction submits a relay: a task of the type `<type>/tx.submit`, which the workers
+ * `tx.send` (`../sending-tasks.ts`), the transaction submits a relay: a task of the type `<type>/tx.submit`, which the workers
  * of `<type>` run in the order of its key. The real submission also writes the relay's checkpoint, under its claim, and so
  * takes effect exactly once.
  */
 
-import { parseStoredText, storedText } from "../../client/codec/serialize.ts";
-import { messageOf } from "../../client/context/error-message.ts";
-import { hasCode } from "../../client/context/operation-context.ts";
-import { comparison } from "../../client/kv/requests.ts";
-import type { Staging } from "../../client/kv/staging.ts";
-import { period } from "../../shared/arguments/times.ts";
-import { logOf } from "../../shared/arguments/warning.ts";
-import { NonRetryableError } from "../handlers/non-retryable.ts";
-import type { Job } from "./format/task/record.ts";
-import { type RelayedSubmission, receiptOp, relayKeyOf } from "./format/task/sending-task.ts";
-import type { TaskHandle } from "./handle.ts";
-import type { RunningTask } from "./run/workflow-context.ts";
-import type { SubmitOptions } from "./store/options/options.ts";
-import { StoredInput } from "./store/task-codec.ts";
-import type { Receipt, Submitting, TaskTypeContext } from "./store/type-context.ts";
-import type { Attempt } from "./worker/attempt/attempt.ts";
-import { attemptOf } from "./worker/attempt/handler-context.ts";
+import { parseStoredText, storedText } from "../../../client/codec/serialize.ts";
+import { messageOf } from "../../../client/context/error-message.ts";
+import { hasCode } from "../../../client/context/operation-context.ts";
+import { comparison } from "../../../client/kv/requests.ts";
+import type { Staging } from "../../../client/kv/staging.ts";
+import { period } from "../../../shared/arguments/times.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
+import { NonRetryableError } from "../../handlers/non-retryable.ts";
+import type { Job } from "../format/task/record.ts";
+import { type RelayedSubmission, receiptOp, relayKeyOf } from "../format/task/sending-task.ts";
+import type { TaskHandle } from "../handle.ts";
+import type { RunningTask } from "../run/workflow-context.ts";
+import type { SubmitOptions } from "../store/options/options.ts";
+import { StoredInput } from "../store/task-codec.ts";
+import type { Receipt, Submitting, TaskTypeContext } from "../store/type-context.ts";
+import type { Attempt } from "../worker/attempt/attempt.ts";
+import { attemptOf } from "../worker/attempt/handler-context.ts";
 
 /** The input of a relay. */
 export interface RelayInput {

@@ -3,20 +3,20 @@
  * holders have ended. With `onConflict: "replace"`, it also makes sure that no replacement is on its way.
  */
 
-import type { OperationContext } from "../../../../client/context/operation-context.ts";
-import { getPrefixOp } from "../../../../client/kv/multi-read.ts";
-import { ORDERED_ID_LENGTH, timeOfStamp } from "../../../../client/kv/ordered-ids.ts";
-import { clusterContext } from "../../../../client/session/cluster-context.ts";
-import { logOf } from "../../../../shared/arguments/warning.ts";
-import type { ByteString } from "../../../../shared/wire/kv.ts";
-import type { Task } from "../../format/stage.ts";
-import { cancels } from "../../format/task/format.ts";
-import { encodeLimitKey } from "../../format/task/keys.ts";
-import type { UniqueKey } from "../../format/task/record.ts";
-import { relayKeyOf, submittingTypeOf } from "../../format/task/sending-task.ts";
-import { HOLDERS_PER_READ, unfinishedHolders } from "../../store/former-holders.ts";
-import type { TaskTypeContext } from "../../store/type-context.ts";
-import { startReads } from "../../store/unique-lookups.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { getPrefixOp } from "../../../client/kv/multi-read.ts";
+import { ORDERED_ID_LENGTH, timeOfStamp } from "../../../client/kv/ordered-ids.ts";
+import { clusterContext } from "../../../client/session/cluster-context.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import type { Task } from "../format/stage.ts";
+import { cancels } from "../format/task/format.ts";
+import { encodeLimitKey } from "../format/task/keys.ts";
+import type { UniqueKey } from "../format/task/record.ts";
+import { relayKeyOf, submittingTypeOf } from "../format/task/sending-task.ts";
+import { HOLDERS_PER_READ, unfinishedHolders } from "../store/former-holders.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { startReads } from "../store/unique-lookups.ts";
 
 /** An obstacle often ends within a few requests, so a task first waits for it without giving up its claim. */
 const HELD_WAITS_MS = [10, 30, 100, 300];

@@ -6,17 +6,17 @@
  * The due times of a key never fall, so items that find a task full do not overtake it.
  */
 
-import { hasCode } from "../../../../client/context/operation-context.ts";
-import { outcomeUnknown } from "../../../../client/session/errors.ts";
-import { currentTrace } from "../../../../shared/tracing/context.ts";
-import type { InTrace } from "../../../../shared/tracing/in-trace.ts";
-import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { type DebounceAttempt, type Debounced, markerKeyOf, writeDebounced } from "../../../storage/debounce.ts";
-import type { StoredTask } from "../../format/stage.ts";
-import { hasLabels } from "../../format/task/labels.ts";
-import type { Job } from "../../format/task/record.ts";
+import { hasCode } from "../../../client/context/operation-context.ts";
+import { outcomeUnknown } from "../../../client/session/errors.ts";
+import { currentTrace } from "../../../shared/tracing/context.ts";
+import type { InTrace } from "../../../shared/tracing/in-trace.ts";
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import { type DebounceAttempt, type Debounced, markerKeyOf, writeDebounced } from "../../storage/debounce.ts";
+import type { StoredTask } from "../format/stage.ts";
+import { hasLabels } from "../format/task/labels.ts";
+import type { Job } from "../format/task/record.ts";
 import { fittingParts, jobIn, joinParts, type Part, partOf } from "./collected-input.ts";
-import { checkQueueTimeout, type DebouncedSubmission, readPending, writePending } from "./debounced-submit.ts";
+import { checkQueueTimeout, type DebouncedSubmission, readPending, writePending } from "./debounce.ts";
 
 export interface CollectedSubmission extends DebouncedSubmission {
   /** Applies the type's schema to a stored input. */

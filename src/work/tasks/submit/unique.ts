@@ -4,23 +4,23 @@
  * With `onConflict: "replace"`, that transaction cancels the holder instead.
  */
 
-import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
-import { describeNamed, keyPart } from "../../../../client/kv/names.ts";
-import { comparison } from "../../../../client/kv/requests.ts";
-import { period } from "../../../../shared/arguments/times.ts";
-import type { Compare, KeyValue } from "../../../../shared/wire/kv.ts";
-import { warnIfLasting } from "../../../handlers/retried-errors.ts";
-import { waitsForCapacity } from "../../../queue/store/send-options.ts";
-import { absentTask } from "../../format/stage.ts";
-import { decodeRecord } from "../../format/task/format.ts";
-import type { Job, UniqueKey } from "../../format/task/record.ts";
-import { decodeMarker, holdsKey, replaceHolderOps, type UniqueMarker } from "../../format/unique-marker.ts";
-import type { SubmitOptions } from "../../store/options/options.ts";
-import type { UniqueOptions } from "../../store/options/unique-options.ts";
-import type { Receipt, TaskTypeContext } from "../../store/type-context.ts";
-import { uniqueLookups } from "../../store/unique-lookups.ts";
-import { completeCancellations } from "./cancel.ts";
-import { planReplacement } from "./replacement.ts";
+import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import { describeNamed, keyPart } from "../../../client/kv/names.ts";
+import { comparison } from "../../../client/kv/requests.ts";
+import { period } from "../../../shared/arguments/times.ts";
+import type { Compare, KeyValue } from "../../../shared/wire/kv.ts";
+import { warnIfLasting } from "../../handlers/retried-errors.ts";
+import { waitsForCapacity } from "../../queue/store/send-options.ts";
+import { completeCancellations } from "../admin/changes/cancel.ts";
+import { absentTask } from "../format/stage.ts";
+import { decodeRecord } from "../format/task/format.ts";
+import type { Job, UniqueKey } from "../format/task/record.ts";
+import { decodeMarker, holdsKey, replaceHolderOps, type UniqueMarker } from "../format/unique-marker.ts";
+import type { SubmitOptions } from "../store/options/options.ts";
+import type { UniqueOptions } from "../store/options/unique-options.ts";
+import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
+import { uniqueLookups } from "../store/unique-lookups.ts";
+import { planReplacement } from "./replace.ts";
 
 interface UniqueSubmission {
   readonly typeContext: TaskTypeContext;
@@ -28,7 +28,7 @@ interface UniqueSubmission {
   readonly options: SubmitOptions & { readonly unique: UniqueOptions };
   readonly enqueue: TaskTypeContext["enqueue"];
   readonly receipt: Receipt | undefined;
-  /** That of `../repair/cancel-descendants.ts`. */
+  /** That of `../admin/repair/cancel-descendants.ts`. */
   readonly completeWithDescendants: (typeContext: TaskTypeContext, id: string, ctx: OperationContext) => Promise<void>;
   readonly ctx: OperationContext;
 }

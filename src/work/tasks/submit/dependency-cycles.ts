@@ -1,16 +1,16 @@
 /** Finds tasks that would wait for themselves, which can happen when an ID is reused or a debounced task is replaced. */
 
-import type { CallOptions } from "../../../../client/connection/store.ts";
-import { OperationContext } from "../../../../client/context/operation-context.ts";
-import { readKeys } from "../../../../client/kv/multi-read.ts";
-import { clusterContext } from "../../../../client/session/cluster-context.ts";
-import { invalidArgument } from "../../../../shared/arguments/check.ts";
-import { logOf } from "../../../../shared/arguments/warning.ts";
-import { keysOf } from "../../format/child-outcome.ts";
-import { decodeBlocked } from "../../format/task/format.ts";
-import type { TaskReference } from "../../format/task/record.ts";
-import type { SubmitOptions } from "../../store/options/options.ts";
-import type { TaskTypeContext } from "../../store/type-context.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import { OperationContext } from "../../../client/context/operation-context.ts";
+import { readKeys } from "../../../client/kv/multi-read.ts";
+import { clusterContext } from "../../../client/session/cluster-context.ts";
+import { invalidArgument } from "../../../shared/arguments/check.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
+import { keysOf } from "../format/child-outcome.ts";
+import { decodeBlocked } from "../format/task/format.ts";
+import type { TaskReference } from "../format/task/record.ts";
+import type { SubmitOptions } from "../store/options/options.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
 const DEPENDENCIES_PER_READ = 16;
 /** Without a bound, submitting a chain of tasks would take quadratic time. */

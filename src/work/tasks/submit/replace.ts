@@ -1,14 +1,14 @@
 /** The links between a task and the one that replaces it, with `unique.onConflict: "replace"`. */
 
-import type { OperationContext } from "../../../../client/context/operation-context.ts";
-import { readKeys } from "../../../../client/kv/multi-read.ts";
-import { comparison } from "../../../../client/kv/requests.ts";
-import type { Compare, KeyValue } from "../../../../shared/wire/kv.ts";
-import { decodeRecord } from "../../format/task/format.ts";
-import type { History, UniqueKey } from "../../format/task/record.ts";
-import { decodeMarker } from "../../format/unique-marker.ts";
-import { awaitedAfter } from "../../legacy/former-holders.ts";
-import type { TaskTypeContext } from "../../store/type-context.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { readKeys } from "../../../client/kv/multi-read.ts";
+import { comparison } from "../../../client/kv/requests.ts";
+import type { Compare, KeyValue } from "../../../shared/wire/kv.ts";
+import { decodeRecord } from "../format/task/format.ts";
+import type { History, UniqueKey } from "../format/task/record.ts";
+import { decodeMarker } from "../format/unique-marker.ts";
+import { awaitedAfter } from "../legacy/former-holders.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** Returns the fields of a holder's successor, and the conditions under which they are right. */
 export function planReplacement(

@@ -3,12 +3,12 @@
  * its ID, so the handles of all submissions resolve, and gets a new message.
  */
 
-import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
-import { decodeJson } from "../../../../client/kv/codec.ts";
-import { timeOfStamp } from "../../../../client/kv/ordered-ids.ts";
-import { patiently } from "../../../../client/session/preliminary-request.ts";
-import { period } from "../../../../shared/arguments/times.ts";
-import type { KeyValue } from "../../../../shared/wire/kv.ts";
+import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import { decodeJson } from "../../../client/kv/codec.ts";
+import { timeOfStamp } from "../../../client/kv/ordered-ids.ts";
+import { patiently } from "../../../client/session/preliminary-request.ts";
+import { period } from "../../../shared/arguments/times.ts";
+import type { KeyValue } from "../../../shared/wire/kv.ts";
 import {
   type DebounceAttempt,
   type Debounced,
@@ -16,13 +16,13 @@ import {
   delayOf,
   markerKeyOf,
   writeDebounced,
-} from "../../../storage/debounce.ts";
-import { absentTask, type StoredTask } from "../../format/stage.ts";
-import { encodeJson, type Job } from "../../format/task/record.ts";
-import type { TaskDebounceOptions } from "../../store/options/debounce-options.ts";
-import type { SubmitOptions } from "../../store/options/options.ts";
-import { readTasks } from "../../store/stored-task.ts";
-import type { Receipt, TaskTypeContext } from "../../store/type-context.ts";
+} from "../../storage/debounce.ts";
+import { absentTask, type StoredTask } from "../format/stage.ts";
+import { encodeJson, type Job } from "../format/task/record.ts";
+import type { TaskDebounceOptions } from "../store/options/debounce-options.ts";
+import type { SubmitOptions } from "../store/options/options.ts";
+import { readTasks } from "../store/stored-task.ts";
+import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
 import { dependsOn } from "./dependency-cycles.ts";
 
 /** One call of `submit` with `debounce`. */

@@ -3,17 +3,17 @@
  * time. The store thus measures the time, and the clocks of different clients are never compared.
  */
 
-import { isResponseLost, noSpaceOf } from "../../../../client/connection/no-space.ts";
-import type { CallOptions } from "../../../../client/connection/store.ts";
-import { hasCode } from "../../../../client/context/operation-context.ts";
-import type { StagedPut } from "../../../../client/kv/staging.ts";
-import { clusterContext } from "../../../../client/session/cluster-context.ts";
-import { patiently } from "../../../../client/session/preliminary-request.ts";
-import { period } from "../../../../shared/arguments/times.ts";
-import { absentTask } from "../../format/stage.ts";
-import { encodeJson } from "../../format/task/record.ts";
-import { changeOf, commit } from "../../store/stored-task.ts";
-import type { TaskTypeContext } from "../../store/type-context.ts";
+import { isResponseLost, noSpaceOf } from "../../../client/connection/no-space.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import { hasCode } from "../../../client/context/operation-context.ts";
+import type { StagedPut } from "../../../client/kv/staging.ts";
+import { clusterContext } from "../../../client/session/cluster-context.ts";
+import { patiently } from "../../../client/session/preliminary-request.ts";
+import { period } from "../../../shared/arguments/times.ts";
+import { absentTask } from "../format/stage.ts";
+import { encodeJson } from "../format/task/record.ts";
+import { changeOf, commit } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
 /**
  * Starts a task's queue timeout. Must be called before the task is submitted. Returns false, without any effect, if
