@@ -63,7 +63,7 @@ export const TASK_LAYERS = [
   // `legacy` reads the store, and the later layers call it.
   ["store/options", "store", "store/steps", "legacy"],
   ["admin/messages", "admin/changes", "admin/repair", "admin/listing"],
-  ["limits"],
+  ["submit", "limits"],
   ["run/errors", "run/guesses", "run/log", "run", "run/divergence", "run/steps"],
   ["worker/shared", "worker/services", "worker/attempt", "worker", "worker/replay"],
 ];

@@ -264,25 +264,14 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return checkKeyLengths(this.#sessions.store, this.layout.prefix, keys, call);
   }
 
-  /** @internal Like `send`, but commits additional operations in the same transaction. */
-  async sendWith(
+  /** @internal Like `send`, within the caller's context, and with additional operations in the same transaction. */
+  sendWith(
+    ctx: OperationContext,
     value: In,
     options: OwnerSendOptions,
     extraOps: (location: MessageLocation) => ExtraOps,
   ): Promise<Sent> {
-    using ctx = clusterContext(this.#sessions.store, tryOnceIfZeroTimeout(options));
-    return await this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps, options.ignoresMaxLength);
-  }
-
-  /** @internal Like `sendWith`, within the caller's context. A replacement of another message needs no capacity. */
-  sendWithin(
-    ctx: OperationContext,
-    value: In,
-    options: SendOptions,
-    extraOps: (location: MessageLocation) => ExtraOps,
-    isReplacement: boolean,
-  ): Promise<Sent> {
-    return this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps, isReplacement);
+    return this.#sender.send(encodeWith(this.#codec, value), options, ctx, extraOps, options.ignoresMaxLength);
   }
 
   /** Called by `tx.on(queue)`. Applications do not call it. */

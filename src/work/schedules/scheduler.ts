@@ -223,7 +223,7 @@ export class Scheduler {
         const input = new StoredInput(advanced.input ?? null);
         const { duplicate } = await outsideTrace(() =>
           this.#untakenRuns.submit(name, advanced, extraOps, (ops) =>
-            taskType.submitWith(input, options, { ...ops, scheduledAt: at }),
+            taskType.submitWith(input, options, { kind: "schedule", extraOps: ops, at }),
           ),
         );
         if (!duplicate) return "advanced";

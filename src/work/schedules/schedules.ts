@@ -13,6 +13,7 @@ import { rememberSchedules } from "../../client/telemetry/schedule-metrics.ts";
 import { checkOptions, invalidArgument } from "../../shared/arguments/check.ts";
 import { registryOf } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import type { ExtraOps } from "../queue/store/new-message.ts";
 import { checkSize } from "../tasks/format/task/record.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { StoredInput } from "../tasks/store/task-codec.ts";
@@ -247,18 +248,18 @@ export class Schedules {
       const { task } = stored;
       const input = new StoredInput(stored.input ?? null);
       const options = { ...call, ...submitOptionsOf(stored), id: `${name}@now-${runId ?? this.#orderedIds.next()}` };
-      const scheduledAt = store.clock.wallClock();
-      if (stored.overlap !== "skip")
-        return await this.#taskType(task).submitWith(input, options, { success: [], scheduledAt });
+      const at = store.clock.wallClock();
+      const submit = (extraOps: ExtraOps): Promise<TaskHandle<unknown>> =>
+        this.#taskType(task).submitWith(input, options, { kind: "schedule", extraOps, at });
+      if (stored.overlap !== "skip") return await submit({ success: [] });
       const unfinished = await unfinishedRun(store, name, stored, call);
       if (unfinished !== null) return this.#taskType(unfinished.position.task).handle(unfinished.id);
       // Writing the schedule makes a concurrent run or trigger fail its comparison, and find this task.
       const before = positionOf(stored);
       const unfinishedFrom = before.task === task ? before : { task, at: 0 };
-      const handle = await this.#taskType(task).submitWith(input, options, {
+      const handle = await submit({
         compare: [comparison(kv.key, { modRevision: kv.modRevision })],
         success: [putOp(kv.key, encodeSchedule({ ...stored, unfinishedFrom }))],
-        scheduledAt,
       });
       // If the schedule has not changed since the last try, the task's ID was in use.
       if (!handle.duplicate || kv.modRevision === triedAt) return handle;

@@ -17,13 +17,9 @@ import { hasLabels } from "../format/task/labels.ts";
 import type { Job } from "../format/task/record.ts";
 import { fittingParts, jobIn, joinParts, type Part, partOf } from "./collected-input.ts";
 import { checkQueueTimeout, type DebouncedSubmission, readPending, writePending } from "./debounce.ts";
+import { validate } from "./submission.ts";
 
-export interface CollectedSubmission extends DebouncedSubmission {
-  /** Applies the type's schema to a stored input. */
-  readonly validate: (stored: unknown) => Promise<void>;
-}
-
-interface Waiting extends CollectedSubmission {
+interface Waiting extends DebouncedSubmission {
   readonly resolve: (debounced: Debounced) => void;
   readonly reject: (error: unknown) => void;
   readonly inTrace: InTrace;
@@ -36,7 +32,7 @@ class Collector {
   /** Those in the current write. Its first one supplies the options, the timeout and the trace. */
   #writing: readonly Waiting[] = [];
 
-  add(submission: CollectedSubmission): Promise<Debounced> {
+  add(submission: DebouncedSubmission): Promise<Debounced> {
     const { promise, resolve, reject } = Promise.withResolvers<Debounced>();
     const waiting: Waiting = { ...submission, resolve, reject, inTrace: currentTrace() };
     this.#waiting.add(waiting);
@@ -97,7 +93,7 @@ class Collector {
     // A schema can limit the array, so that only some of the parts pass together.
     for (let count = parts.length; count > 1; count = Math.ceil(count / 2)) {
       this.#writing = candidates.slice(0, earlier === null ? count : count - 1);
-      const input = await joinParts(codec, parts.slice(0, count), first.validate);
+      const input = await joinParts(codec, parts.slice(0, count), (stored) => validate(first, "tasks.submit", stored));
       if (input !== undefined) return input;
     }
     this.#writing = [first];
@@ -105,7 +101,7 @@ class Collector {
   }
 }
 
-export function submitCollected(submission: CollectedSubmission): Promise<Debounced> {
+export function submitCollected(submission: DebouncedSubmission): Promise<Debounced> {
   const { layout, state } = submission.typeContext;
   checkQueueTimeout(submission.options);
   const key = `${markerKeyOf(layout, submission.options)}/collect`;

@@ -3,7 +3,7 @@
  * its ID, so the handles of all submissions resolve, and gets a new message.
  */
 
-import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import { hasCode } from "../../../client/context/operation-context.ts";
 import { decodeJson } from "../../../client/kv/codec.ts";
 import { timeOfStamp } from "../../../client/kv/ordered-ids.ts";
 import { patiently } from "../../../client/session/preliminary-request.ts";
@@ -18,22 +18,12 @@ import {
   writeDebounced,
 } from "../../storage/debounce.ts";
 import { absentTask, type StoredTask } from "../format/stage.ts";
-import { encodeJson, type Job } from "../format/task/record.ts";
-import type { TaskDebounceOptions } from "../store/options/debounce-options.ts";
-import type { SubmitOptions } from "../store/options/options.ts";
+import { encodeJson } from "../format/task/record.ts";
 import { readTasks } from "../store/stored-task.ts";
-import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
+import { commitKeyed, type KeyedSubmission } from "./commit.ts";
 import { dependsOn } from "./dependency-cycles.ts";
 
-/** One call of `submit` with `debounce`. */
-export interface DebouncedSubmission {
-  readonly typeContext: TaskTypeContext;
-  readonly job: Job;
-  readonly options: SubmitOptions & { readonly debounce: TaskDebounceOptions };
-  readonly enqueue: TaskTypeContext["enqueue"];
-  readonly receipt: Receipt | undefined;
-  readonly ctx: OperationContext;
-}
+export type DebouncedSubmission = KeyedSubmission<"debounce">;
 
 export function submitDebounced(submission: DebouncedSubmission): Promise<Debounced> {
   const { typeContext, options, ctx } = submission;
@@ -56,11 +46,12 @@ export function checkQueueTimeout(options: DebouncedSubmission["options"]): void
  * @param notBefore the earliest due time, in Unix milliseconds
  */
 export async function writePending(
-  { typeContext, job, options, enqueue, receipt, ctx }: DebouncedSubmission,
+  submission: DebouncedSubmission,
   attempt: DebounceAttempt,
   pending: StoredTask | null,
   notBefore?: number,
 ): Promise<Debounced | null> {
+  const { typeContext, job, options, receipt, ctx } = submission;
   const { deadlines } = typeContext.state;
   const { maxWaitMs } = options.debounce;
   const id = pending?.id ?? job.id;
@@ -79,8 +70,9 @@ export async function writePending(
     success: [attempt.putMarker(encodeJson(id)), ...success],
   };
   const task = pending ?? absentTask(typeContext, id);
+  const submitting = { task, deadline, dueMs, needsNoCapacity: pending !== null, extraOps };
   try {
-    const isWritten = await enqueue({ ...job, id }, { ...options, delayMs }, { task, deadline, dueMs, extraOps });
+    const isWritten = await commitKeyed(submission, { ...job, id }, { ...options, delayMs }, submitting);
     return isWritten ? { id, isCollapsed: pending !== null } : null;
   } catch (error) {
     if (hasCode(error, "LEASE_NOT_FOUND")) deadlines.retire();

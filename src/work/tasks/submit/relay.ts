@@ -13,13 +13,12 @@ import type { Staging } from "../../../client/kv/staging.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { NonRetryableError } from "../../handlers/non-retryable.ts";
-import type { Job } from "../format/task/record.ts";
+import type { Job, TaskReference } from "../format/task/record.ts";
 import { type RelayedSubmission, receiptOp, relayKeyOf } from "../format/task/sending-task.ts";
-import type { TaskHandle } from "../handle.ts";
 import type { RunningTask } from "../run/workflow-context.ts";
 import type { SubmitOptions } from "../store/options/options.ts";
 import { StoredInput } from "../store/task-codec.ts";
-import type { Receipt, Submitting, TaskTypeContext } from "../store/type-context.ts";
+import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
 import type { Attempt } from "../worker/attempt/attempt.ts";
 import { attemptOf } from "../worker/attempt/handler-context.ts";
 
@@ -34,7 +33,7 @@ export interface RelayInput {
 
 /** A transaction that can submit relays. */
 export interface RelayStaging extends Staging {
-  readonly relay?: (prepare: () => Promise<Relay>) => Promise<TaskHandle<RelayedSubmission>>;
+  readonly relay?: (prepare: () => Promise<Relay>) => Promise<TaskReference>;
 }
 
 export interface Relay {
@@ -44,11 +43,7 @@ export interface Relay {
 
 type Progress = "submitting" | RelayedSubmission;
 type RelayHandler = (input: RelayInput, task: RunningTask<Progress>) => Promise<RelayedSubmission>;
-type Submit = (
-  input: StoredInput,
-  options: SubmitOptions,
-  extraOps: Submitting["extraOps"],
-) => Promise<RelayedSubmission>;
+type Submit = (input: StoredInput, options: SubmitOptions, receipt: Receipt) => Promise<RelayedSubmission>;
 
 const CALL = "tx.submit";
 const SUBMIT_TIMEOUT_MS = 10_000;
@@ -124,7 +119,7 @@ async function relay(
   const delay = input.dueMs !== undefined && { delayMs: Math.max(0, Math.ceil(input.dueMs - clock.wallClock())) };
   const options = { ...input.options, ...delay, signal: task.signal, timeoutMs: SUBMIT_TIMEOUT_MS };
   try {
-    const { id, duplicate } = await submit(stored, options, { success: [], receipt });
+    const { id, duplicate } = await submit(stored, options, receipt);
     return { id, duplicate };
   } catch (error) {
     const isLate = clock.wallClock() - receipt.submittedAt >= REPORTED_MS;

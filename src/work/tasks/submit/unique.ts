@@ -4,7 +4,7 @@
  * With `onConflict: "replace"`, that transaction cancels the holder instead.
  */
 
-import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import { hasCode } from "../../../client/context/operation-context.ts";
 import { describeNamed, keyPart } from "../../../client/kv/names.ts";
 import { comparison } from "../../../client/kv/requests.ts";
 import { period } from "../../../shared/arguments/times.ts";
@@ -12,26 +12,16 @@ import type { Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import { warnIfLasting } from "../../handlers/retried-errors.ts";
 import { waitsForCapacity } from "../../queue/store/send-options.ts";
 import { completeCancellations } from "../admin/changes/cancel.ts";
+import { completeWithDescendants } from "../admin/repair/cancel-descendants.ts";
 import { absentTask } from "../format/stage.ts";
 import { decodeRecord } from "../format/task/format.ts";
-import type { Job, UniqueKey } from "../format/task/record.ts";
+import type { UniqueKey } from "../format/task/record.ts";
 import { decodeMarker, holdsKey, replaceHolderOps, type UniqueMarker } from "../format/unique-marker.ts";
-import type { SubmitOptions } from "../store/options/options.ts";
-import type { UniqueOptions } from "../store/options/unique-options.ts";
-import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
 import { uniqueLookups } from "../store/unique-lookups.ts";
+import { commitKeyed, type KeyedSubmission } from "./commit.ts";
 import { planReplacement } from "./replace.ts";
 
-interface UniqueSubmission {
-  readonly typeContext: TaskTypeContext;
-  readonly job: Job;
-  readonly options: SubmitOptions & { readonly unique: UniqueOptions };
-  readonly enqueue: TaskTypeContext["enqueue"];
-  readonly receipt: Receipt | undefined;
-  /** That of `../admin/repair/cancel-descendants.ts`. */
-  readonly completeWithDescendants: (typeContext: TaskTypeContext, id: string, ctx: OperationContext) => Promise<void>;
-  readonly ctx: OperationContext;
-}
+type UniqueSubmission = KeyedSubmission<"unique">;
 
 /** Returns the ID of the task that makes this submission a duplicate, or null if it was stored. */
 export async function submitUnique(submission: UniqueSubmission): Promise<string | null> {
@@ -49,7 +39,7 @@ export async function submitUnique(submission: UniqueSubmission): Promise<string
 }
 
 async function takeKey(submission: UniqueSubmission): Promise<string | null> {
-  const { typeContext, job, options, enqueue, receipt, ctx } = submission;
+  const { typeContext, job, options, receipt, ctx } = submission;
   const { keys, state } = typeContext;
   const { id, queueMs, delayMs = 0 } = options;
   if (queueMs !== undefined) period(delayMs + queueMs, "tasks.submit", "queueMs plus delayMs");
@@ -80,7 +70,7 @@ async function takeKey(submission: UniqueSubmission): Promise<string | null> {
         success: holder === null ? success : [...replaceHolderOps(keys, unique.name, holder), ...success],
       };
       const submitting = { task, deadline, needsNoCapacity: holder !== null, extraOps };
-      return await enqueue({ ...job, unique: { ...unique, ...fields } }, options, submitting);
+      return await commitKeyed(submission, { ...job, unique: { ...unique, ...fields } }, options, submitting);
     } catch (error) {
       // The task that has filled the queue may hold this key.
       if (hasCode(error, "QUEUE_FULL") && !ctx.isDone) queueFull = error;
@@ -117,7 +107,7 @@ async function takeKey(submission: UniqueSubmission): Promise<string | null> {
 
 /** The submission has succeeded. If this fails, a worker of the type finishes the replaced task and its current children. */
 async function finishReplaced(
-  { typeContext, completeWithDescendants, ctx }: UniqueSubmission,
+  { typeContext, ctx }: UniqueSubmission,
   id: string,
   recordKv: KeyValue | undefined,
 ): Promise<void> {

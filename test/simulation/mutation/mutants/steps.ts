@@ -225,8 +225,8 @@ export const steps: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/admin/messages/mailbox.ts",
-        text: "id: taskId }, writes)",
-        replacement: "id: taskId }, [])",
+        text: "{ success: writes }",
+        replacement: "{ success: [] }",
       },
     ],
   },

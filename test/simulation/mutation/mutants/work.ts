@@ -206,8 +206,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/submitter.ts",
-        text: "id, options.id !== undefined);",
-        replacement: "id, false);",
+        text: "(typeContext, id, options.id !== undefined);",
+        replacement: "(typeContext, id, false);",
       },
     ],
   },

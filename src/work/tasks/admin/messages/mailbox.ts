@@ -205,7 +205,7 @@ export async function sendMessage(
     const message = { caller, taskId, name, id, value, receipt: given.receipt, onStored: given.onStored };
     const parsing = given.receipt === undefined ? checkMessageValue(typeContext, message, ctx) : undefined;
     if (parsing !== undefined) await parsing;
-    const submit = start && (await typeContext.prepareSubmit(input));
+    const submit = start && (await typeContext.prepareStart(input));
     if (previous !== undefined) await ctx.race(previous);
     await checkMessageKeys(typeContext, taskId, { name, id }, ctx);
     const checking = typeContext.checkSecrets();
@@ -219,7 +219,8 @@ export async function sendMessage(
       // As in `submit()`, only a caller that has given a timeout or a signal waits on a full queue.
       const limits = (call.timeoutMs ?? 0) === 0 ? call : ctx.callOptions();
       const writes = messageOps(typeContext, message, { messages: 1, bytes: value.length });
-      if (await submit({ ...submitOptions, ...limits, id: taskId }, writes)) return { duplicate: false };
+      const origin = { kind: "message", extraOps: { success: writes } } as const;
+      if (await submit({ ...submitOptions, ...limits, id: taskId }, origin)) return { duplicate: false };
     }
   })();
   const settled = Promise.allSettled([previous, sending]).then(() => {
