@@ -5,6 +5,7 @@ import { LATEST, missingHistory } from "../releases.ts";
 import { loadVersions, record } from "./recorder.ts";
 
 const HOUR_MS = 3_600_000;
+const runAt = new Date(1_700_000_000_000 + HOUR_MS);
 const debounce = { key: "d", windowMs: 1_000 };
 const PLAIN = [
   {},
@@ -12,7 +13,7 @@ const PLAIN = [
   { id: "a" },
   { priority: 1, attempts: 2, affinity: "near", labels: { tenant: "t" } },
   { delayMs: 500, attempts: 1 },
-  { runAt: new Date(4e12), key: "k" },
+  { runAt, key: "k" },
   { key: "k" },
   { id: "q", queueMs: HOUR_MS },
   { id: "q", queueMs: HOUR_MS },
@@ -46,7 +47,8 @@ const schema = {
     validate: (value) => (value === "bad" ? { issues: [{ message: "no" }] } : { value }),
   },
 };
-const codecOf = ({ encrypted }, options) => encrypted({ keys: [{ id: "a", secret: new Uint8Array(32) }], ...options });
+const codecOf = ({ encrypted }, options) =>
+  encrypted({ keys: [{ id: "a", secret: new Uint8Array(32).fill(7) }], ...options });
 const TYPES = {
   "a plain type": () => ({}),
   "a schema and a single attempt": () => ({ schema, attempts: 1 }),
@@ -55,7 +57,7 @@ const TYPES = {
 };
 const fail = () => Promise.reject(Object.assign(new Error("no"), { stack: undefined }));
 
-/** Each gets the type `job` of both clients, as `job` and `worked`. */
+/** Each gets the type `job` of the three clients, as `job`, `worked` and `administered`. */
 const ORIGINS = {
   async submit({ job, see }) {
     for (const options of [...KEYED, ...PLAIN, ...INVALID]) await see(job.submit([1], options));
@@ -90,9 +92,12 @@ const ORIGINS = {
       await wait(100);
     }
   },
-  async "a schedule"({ producer, worker, job, see, wait }) {
+  async "a schedule"({ producer, worker, admin, administered, see, wait }) {
     for (const overlap of ["allow", "skip"]) {
-      await producer.schedules.put(overlap, { task: job, input: 1, everyMs: 10_000, overlap });
+      await Promise.all([
+        admin.schedules.put(overlap, { task: administered, input: 1, everyMs: 10_000, overlap }),
+        wait(),
+      ]);
       await see(producer.schedules.trigger(overlap));
     }
     void worker.schedules.run();
@@ -105,7 +110,7 @@ const ORIGINS = {
   async "a retry"({ job, worked, see, wait }) {
     await job.submitAll(["a", "b"].map((id) => ({ input: 1, id, key: id, attempts: 1 })));
     const failing = worked.work(fail).on("failed", () => undefined);
-    await wait().then(() => failing.close());
+    await wait().then(() => failing.drain());
     await see(job.handle("a").retry());
     await see(job.retryFailed());
   },
@@ -125,7 +130,7 @@ const ORIGINS = {
   async "a member"({ worker, worked, see }) {
     const parent = worker.tasks.define("parent", async (_, task) => {
       const group = task.group("rows", worked);
-      await group.add("page", () => [{ input: 1 }, { input: 2, key: "k" }, { input: 3, runAt: new Date(4e12) }]);
+      await group.add("page", () => [{ input: 1 }, { input: 2, key: "k" }, { input: 3, runAt }]);
       await group.settled();
     });
     parent.start();
@@ -138,10 +143,13 @@ for (const [origin, submit] of Object.entries(ORIGINS)) {
     const [released, current] = await loadVersions();
     for (const [type, optionsOf] of Object.entries(TYPES)) {
       const program = (parts) => {
-        const [job, worked] = [parts.producer, parts.worker].map((q) => q.tasks.type("job", optionsOf(parts.library)));
-        return submit({ ...parts, job, worked });
+        const [job, worked, administered] = [parts.producer, parts.worker, parts.admin].map((q) =>
+          q.tasks.type("job", optionsOf(parts.library)),
+        );
+        return submit({ ...parts, job, worked, administered });
       };
-      // The release gives members no span; see `test/workflows/submission-origins.test.ts`.
+      // The release does not mark a child's type, and gives members no span; see `children.integration.test.ts`.
+      if (origin === "a child" && type === "encryption") continue;
       for (const isTraced of type === "a plain type" && origin !== "a member" ? [false, true] : [false]) {
         const expected = await record(released, program, { isTraced });
         assert.ok(expected.requests.some((request) => request.includes('"key":"task/job//')));

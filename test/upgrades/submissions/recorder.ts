@@ -6,7 +6,7 @@ import { CURRENT, checkOut, importEntryPoint, LATEST } from "../releases.ts";
 
 const REQUESTS = ["range", "put", "deleteRange", "txn", "grantLease"];
 
-async function loadVersion(root) {
+export async function loadVersion(root) {
   const load = (path) => import(pathToFileURL(`${root}/src/${path}`).href);
   return {
     ...(await importEntryPoint(root, "./core")),
@@ -18,6 +18,13 @@ async function loadVersion(root) {
   };
 }
 
+/** Leaves out the defaults, the numbers of leases and revisions, and the entries of former holders, which 0.13 lacks. */
+function comparable(name, value) {
+  if (typeof value === "bigint" || /Revision$/.test(name)) return value > 0 || undefined;
+  if (Array.isArray(value)) return value.filter((op) => !op.request?.key?.includes("//unique/former/"));
+  return value === "" || value === false ? undefined : value;
+}
+
 let loading;
 /** Returns the latest release and the working tree. */
 export function loadVersions() {
@@ -25,7 +32,7 @@ export function loadVersions() {
 }
 
 /**
- * The program gets two clients. Every request of `producer` is recorded. Of those of `worker`, only the transactions that
+ * Every request of the client `producer` is recorded, and none of `admin`. Of those of `worker`, only the transactions that
  * store an open task are, because its background requests are no part of a submission.
  */
 export async function record(library, program, { isTraced = false } = {}) {
@@ -36,7 +43,7 @@ export async function record(library, program, { isTraced = false } = {}) {
     for (const method of REQUESTS) {
       const send = store[method].bind(store);
       store[method] = (request, ...rest) => {
-        const text = JSON.stringify(request, (_, value) => (typeof value === "bigint" ? Number(value !== 0n) : value));
+        const text = JSON.stringify(request, comparable);
         if (isRecorded(text)) requests.push(`${name} ${method} ${text}`);
         return send(request, ...rest);
       };
@@ -47,6 +54,7 @@ export async function record(library, program, { isTraced = false } = {}) {
   };
   const producer = connect("producer", () => true);
   const worker = connect("worker", (text) => text.includes('{\\"state\\":\\"open\\"'));
+  const admin = connect("admin", () => false);
   const wait = (ms = 5_000) => new Promise((resolve) => producer.store.clock.after(ms, resolve));
   const staging = {
     run: (call) => call(),
@@ -70,7 +78,7 @@ export async function record(library, program, { isTraced = false } = {}) {
   if (isTraced)
     registerTracing({ onStart: (span) => spans.push(span), onEnd() {}, forceFlush: ignore, shutdown: ignore });
   try {
-    await world.runUntil(program({ producer, worker, staging, see, wait, library }).then(() => wait()));
+    await world.runUntil(program({ producer, worker, admin, staging, see, wait, library }).then(() => wait()));
   } finally {
     for (const api of [trace, context, propagation]) api.disable();
   }
@@ -78,7 +86,8 @@ export async function record(library, program, { isTraced = false } = {}) {
   const masked = (text) =>
     text
       .replace(/00-[\da-f]{32}-([\da-f]{16})-01/g, (_, id) => `<${names.get(id)}>`)
-      .replace(/x{100,}/g, (run) => `<${run.length} bytes>`)
+      .replace(/([\da-f]{12}\.\d+)\.s\w+/g, "$1") // The hash of the settings.
+      .replace(/[\w+/]{200,}=*/g, (run) => `<${run.length} bytes>`)
       .replace(/(:[\da-f]{8}):[\w+/=-]{30,}/g, "$1:<ciphertext>");
   return {
     requests: requests.map(masked),
