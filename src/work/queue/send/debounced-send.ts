@@ -43,6 +43,6 @@ export async function sendDebounced(
     const { messageId, duplicate } = await sender.send(payload, { ...options, delayMs }, ctx, extraOps, isCollapsed);
     return duplicate ? null : { id: messageId, isCollapsed };
   };
-  const { id } = await debounced(queue, options, write, ctx);
+  const { id } = await debounced(queue, { options, ctx }, write);
   return { messageId: id, duplicate: false };
 }

@@ -5,6 +5,7 @@
 
 import type { Store } from "../../../client/connection/store.ts";
 import type { CallerScope } from "../../../client/context/guesses/caller-scope.ts";
+import { KeyedQueue } from "../../../client/context/keyed-queue.ts";
 import { describeNamed } from "../../../client/kv/names.ts";
 import { OrderedIds } from "../../../client/kv/ordered-ids.ts";
 import { SharedTable } from "../../../client/session/shared-state.ts";
@@ -40,21 +41,21 @@ export class TaskTypeState {
   readonly resultLeases: SharedTable<TtlLeases> = new SharedTable();
   /** By the options that they compare. */
   readonly producerChecks: SharedTable<ProducerCheckState> = new SharedTable();
-  /** The last send to each task. A client's sends take turns, which keeps their order and avoids conflicts. */
-  readonly lastSends: Map<string, Promise<unknown>> = new Map();
+  /** By task. A client's sends take turns, which keeps their order and avoids conflicts. */
+  readonly sends: KeyedQueue = new KeyedQueue();
   /** The waits of the type's handlers for tasks of the same type. */
   readonly handlerWaits: Set<{ readonly handler: CallerScope }> = new Set();
   /** How often each attempt has returned to the queue after an error of the store. */
   readonly returnCounts: Map<string, number> = new Map();
   readonly archivedResults: ArchivedResults = { cache: new Map(), lastRead: Promise.resolve() };
-  /** The submissions with a unique key in flight. Another with that key waits for its end, instead of conflicting. */
+  /** The write that is taking each free unique key. All others with that key wait for it, and then read together. */
   readonly uniqueWrites: Map<string, Promise<unknown>> = new Map();
+  /** By unique key. */
+  readonly replacements: KeyedQueue = new KeyedQueue();
   uniqueLookups: UniqueLookups | undefined;
   uniqueStartReads: StartReads | undefined;
   /** The option of the latest handle that has it. */
   whenEnded: WhenEnded | undefined;
-  /** The submissions with `debounce.collect` in flight, by marker (`../submit/collect.ts`). */
-  readonly collectors: Map<string, unknown> = new Map();
   /** The read of the encryption mark that concurrent `schedules.put` calls share. */
   markRead: Promise<void> | undefined;
   /** The attempt that was last found without its worker, and when that was first seen (`../admin/listing/oldest-ready.ts`). */

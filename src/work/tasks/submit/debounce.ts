@@ -12,10 +12,10 @@ import type { KeyValue } from "../../../shared/wire/kv.ts";
 import {
   type DebounceAttempt,
   type Debounced,
+  type DebouncedCall,
   debounced,
   delayOf,
-  markerKeyOf,
-  writeDebounced,
+  type KeySubmissions,
 } from "../../storage/debounce.ts";
 import { absentTask, type StoredTask } from "../format/stage.ts";
 import { encodeJson } from "../format/task/record.ts";
@@ -23,29 +23,33 @@ import { readTasks } from "../store/stored-task.ts";
 import { commitKeyed, type KeyedSubmission } from "./commit.ts";
 import { dependsOn } from "./dependency-cycles.ts";
 
-export type DebouncedSubmission = KeyedSubmission<"debounce">;
+export type DebouncedSubmission = KeyedSubmission<"debounce"> & DebouncedCall;
+export type Submissions = KeySubmissions<DebouncedSubmission>;
+type Write = (
+  submission: DebouncedSubmission,
+  attempt: DebounceAttempt,
+  ofKey: Submissions,
+) => Promise<Debounced | null>;
 
-export function submitDebounced(submission: DebouncedSubmission): Promise<Debounced> {
-  const { typeContext, options, ctx } = submission;
-  checkQueueTimeout(options);
-  const write = async (attempt: DebounceAttempt): Promise<Debounced | null> =>
-    await writePending(submission, attempt, await readPending(submission, attempt.marker));
-  if (submission.receipt === undefined) return debounced(typeContext, options, write, ctx);
-  // No later submission can stand in for one with a receipt.
-  return writeDebounced(typeContext.store, markerKeyOf(typeContext.layout, options), { options, write, ctx });
-}
-
-/** @throws QuorateError `INVALID_ARGUMENT` */
-export function checkQueueTimeout(options: DebouncedSubmission["options"]): void {
+/** @param write see `debounced`; `collect.ts` has its own */
+export function submitDebounced(submission: DebouncedSubmission, write: Write = replacePending): Promise<Debounced> {
+  const { typeContext, options, receipt } = submission;
   if (options.queueMs !== undefined)
     period(delayOf(options) + options.queueMs, "tasks.submit", "queueMs plus the delay");
+  // A submission with a receipt has a write of its own.
+  const target = receipt === undefined ? typeContext : { ...typeContext, debounces: new Map() };
+  return debounced(target, submission, (attempt, ofKey) => write(submission, attempt, ofKey));
+}
+
+async function replacePending(submission: DebouncedSubmission, attempt: DebounceAttempt): Promise<Debounced | null> {
+  return await writeTask(submission, attempt, await readPending(submission, attempt.marker));
 }
 
 /**
  * Writes the submission in the place of `pending`, or as a new task. Returns null if a comparison failed.
  * @param notBefore the earliest due time, in Unix milliseconds
  */
-export async function writePending(
+export async function writeTask(
   submission: DebouncedSubmission,
   attempt: DebounceAttempt,
   pending: StoredTask | null,

@@ -28,14 +28,7 @@ export async function submitUnique(submission: UniqueSubmission): Promise<string
   const { typeContext, options, ctx } = submission;
   if (options.unique.onConflict !== "replace") return await takeKey(submission);
   // A client's replacements of one key take turns, so that the last call wins.
-  const [turns, name] = [typeContext.state.uniqueWrites, `replace ${options.unique.key}`];
-  const earlier = turns.get(name);
-  const taking = earlier === undefined ? takeKey(submission) : ctx.race(earlier).then(() => takeKey(submission));
-  const turn: Promise<unknown> = Promise.allSettled([earlier, taking]).then(
-    () => turns.get(name) === turn && turns.delete(name),
-  );
-  turns.set(name, turn);
-  return await taking;
+  return await typeContext.state.replacements.run(options.unique.key, () => takeKey(submission), ctx);
 }
 
 async function takeKey(submission: UniqueSubmission): Promise<string | null> {

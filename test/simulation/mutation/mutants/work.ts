@@ -290,8 +290,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/storage/debounce.ts",
-        text: "last !== undefined; last = waiting.pop()) {",
-        replacement: "last !== undefined; last = waiting.shift()) {",
+        text: "ofKey.settled.at(-1) ?? first",
+        replacement: "first",
       },
     ],
   },

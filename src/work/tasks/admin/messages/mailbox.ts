@@ -199,14 +199,14 @@ export async function sendMessage(
   const { input: givenInput, ...submitOptions } = start ?? {};
   const input = start && typeContext.codec.takeInput(givenInput, "task.send: start");
   using ctx = clusterContext(store, tryOnceIfZeroTimeout(call));
-  const last = typeContext.state.lastSends;
-  const previous = last.get(taskId);
-  const sending = (async () => {
-    const message = { caller, taskId, name, id, value, receipt: given.receipt, onStored: given.onStored };
-    const parsing = given.receipt === undefined ? checkMessageValue(typeContext, message, ctx) : undefined;
-    if (parsing !== undefined) await parsing;
-    const submit = start && (await typeContext.prepareStart(input));
-    if (previous !== undefined) await ctx.race(previous);
+  const message = { caller, taskId, name, id, value, receipt: given.receipt, onStored: given.onStored };
+  // The schemas run while the call waits for its turn, and a refusal ends that wait.
+  const parsing = given.receipt === undefined ? checkMessageValue(typeContext, message, ctx) : undefined;
+  const prepare = () => start && typeContext.prepareStart(input);
+  const preparing = parsing === undefined ? prepare() : parsing.then(prepare);
+  preparing?.catch((error: QuorateError) => ctx.cancel(error));
+  const sendInTurn = async (): Promise<TaskMessageSent> => {
+    const submit = preparing && (await preparing);
     await checkMessageKeys(typeContext, taskId, { name, id }, ctx);
     const checking = typeContext.checkSecrets();
     if (checking !== undefined) await ctx.race(checking);
@@ -222,12 +222,8 @@ export async function sendMessage(
       const origin = { kind: "message", extraOps: { success: writes } } as const;
       if (await submit({ ...submitOptions, ...limits, id: taskId }, origin)) return { duplicate: false };
     }
-  })();
-  const settled = Promise.allSettled([previous, sending]).then(() => {
-    if (last.get(taskId) === settled) last.delete(taskId);
-  });
-  last.set(taskId, settled);
-  return await sending;
+  };
+  return await typeContext.state.sends.run(taskId, sendInTurn, ctx);
 }
 
 async function send(typeContext: TaskTypeContext, message: Outgoing, ctx: OperationContext): Promise<TaskMessageSent> {
