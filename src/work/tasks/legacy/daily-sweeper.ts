@@ -4,7 +4,6 @@
  */
 
 import type { OperationContext } from "../../../client/context/operation-context.ts";
-import type { Scheduled } from "../../../environment.ts";
 import type { FleetView } from "../../queue/fleet/fleet-view.ts";
 import { CheckLoop } from "../store/check-loop.ts";
 import type { Service } from "../store/service.ts";
@@ -17,14 +16,10 @@ const FIRST_MS = 600_000;
 const SWEEP_MS = 86_400_000;
 
 export function startDailySweeping(typeContext: TaskTypeContext, fleet: FleetView): Service {
-  let timer: Scheduled | undefined;
-  const schedule = (ms: number): void => {
-    timer = typeContext.store.clock.after(ms, () => {
-      const isFirst = fleet.delayFor("trim", "labels") === 0;
-      if (isFirst) loop.notify("");
-      schedule(isFirst ? SWEEP_MS : FIRST_MS);
-    });
-    timer.deferrable?.({ unchangedMs: ms });
+  const onDue = (): void => {
+    const isFirst = fleet.delayFor("trim", "labels") === 0;
+    if (isFirst) loop.notify("");
+    loop.after(isFirst ? SWEEP_MS : FIRST_MS, onDue);
   };
   const check = async (_: string, ctx: OperationContext): Promise<boolean> => {
     await deleteStaleLabels(typeContext, typeContext.keys.allLabelled, ctx);
@@ -32,11 +27,6 @@ export function startDailySweeping(typeContext: TaskTypeContext, fleet: FleetVie
     return false;
   };
   const loop = new CheckLoop(typeContext, "delete the entries of removed tasks", check, { isBackground: true });
-  schedule(FIRST_MS);
-  return {
-    close(): void {
-      loop.close();
-      timer?.cancel();
-    },
-  };
+  loop.after(FIRST_MS, onDue);
+  return { close: () => loop.close() };
 }

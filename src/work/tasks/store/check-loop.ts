@@ -9,6 +9,7 @@ import { isReportedByStore } from "../../../client/connection/remote/stall-repor
 import { reasonOf } from "../../../client/context/error-message.ts";
 import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
 import { clientClosed } from "../../../client/session/errors.ts";
+import type { Scheduled } from "../../../environment.ts";
 import { BACKGROUND } from "../../../shared/arguments/background.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
@@ -36,6 +37,7 @@ export class CheckLoop {
   /** A FIFO queue of names: `#next` holds the oldest ones, in reverse order. */
   #queued: string[] = [];
   #next: string[] = [];
+  #timer: Scheduled | undefined;
 
   /** @param action completes the warning "its worker cannot ..." */
   constructor(
@@ -59,8 +61,35 @@ export class CheckLoop {
     if (this.#contexts.length < MAX_CONCURRENT_CHECKS) void outsideTrace(() => this.#run());
   }
 
+  get isScheduled(): boolean {
+    return this.#timer !== undefined;
+  }
+
+  /** Replaces the loop's one timer, which `close` cancels. @param unchangedMs see `Scheduled.deferrable` */
+  after(ms: number, onDue: () => void = () => this.notify(""), unchangedMs: number = ms): void {
+    this.unschedule();
+    if (this.#isClosed) return;
+    this.#timer = this.#typeContext.store.clock.after(ms, () => {
+      this.#timer = undefined;
+      onDue();
+    });
+    this.#timer.deferrable?.({ unchangedMs });
+  }
+
+  /** Runs the check every `ms`, if `isOwnDuty` then says that it is up to this worker. */
+  every(ms: number, isOwnDuty: () => boolean, { startsNow = false, unchangedMs = ms } = {}): void {
+    if (startsNow && isOwnDuty()) this.notify("");
+    this.after(ms, () => this.every(ms, isOwnDuty, { startsNow: true, unchangedMs }), unchangedMs);
+  }
+
+  unschedule(): void {
+    this.#timer?.cancel();
+    this.#timer = undefined;
+  }
+
   close(): void {
     this.#isClosed = true;
+    this.unschedule();
     for (const ctx of this.#contexts) ctx.cancel(clientClosed());
   }
 

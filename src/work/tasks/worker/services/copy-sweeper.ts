@@ -6,7 +6,6 @@
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
 import { textOfPart } from "../../../../client/kv/names.ts";
 import { comparison, deleteOp, deletePrefixOp, prefixRange } from "../../../../client/kv/requests.ts";
-import type { Scheduled } from "../../../../environment.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import type { FleetView } from "../../../queue/fleet/fleet-view.ts";
 import { commitEach } from "../../../storage/bulk.ts";
@@ -23,16 +22,10 @@ const KEYS_PER_PAGE = 256;
 
 /** Sweeps for as long as there are copies. A worker that may stop soon sweeps once, when it first sees a blocked task. */
 export function startSweeping(typeContext: TaskTypeContext, fleet: FleetView): Service {
-  let timer: Scheduled | undefined;
   let hasSeenBlocked = false;
   const schedule = (): void => {
-    if (timer !== undefined) return;
-    timer = typeContext.store.clock.after(SWEEP_MS, () => {
-      timer = undefined;
-      if (fleet.delayFor("trim", "outcomes") === 0) loop.notify("");
-      else schedule();
-    });
-    timer.deferrable?.({ unchangedMs: SWEEP_MS });
+    if (loop.isScheduled) return;
+    loop.after(SWEEP_MS, () => (fleet.delayFor("trim", "outcomes") === 0 ? loop.notify("") : schedule()));
   };
   const check = async (_: string, ctx: OperationContext): Promise<boolean> => {
     if (await sweep(typeContext, ctx)) schedule();
@@ -47,10 +40,7 @@ export function startSweeping(typeContext: TaskTypeContext, fleet: FleetView): S
       hasSeenBlocked = true;
       schedule();
     },
-    close(): void {
-      loop.close();
-      timer?.cancel();
-    },
+    close: () => loop.close(),
   };
 }
 

@@ -13,7 +13,6 @@ import { decodeJson } from "../../../../client/kv/codec.ts";
 import { listNames } from "../../../../client/kv/list-names.ts";
 import { namePrefix, textOfPart } from "../../../../client/kv/names.ts";
 import { prefixRange, rangeRequest } from "../../../../client/kv/requests.ts";
-import type { Scheduled } from "../../../../environment.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import type { FleetView } from "../../../queue/fleet/fleet-view.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
@@ -52,7 +51,6 @@ export function startTrimming(
   /** The store's revision at the end of the previous round. */
   let horizon = 0;
   let skipped = 0;
-  let timer: Scheduled | undefined;
   const loop = new CheckLoop(
     typeContext,
     "delete the tasks beyond keepLatest",
@@ -62,16 +60,12 @@ export function startTrimming(
         skipped = 0;
       }
       horizon = (await ctx.race(store.range(rangeRequest(keys.records), ctx.callOptions()))).header.revision;
-      timer = store.clock.after(ROUND_MS, () => loop.notify(""));
-      timer.deferrable?.({ unchangedMs: ROUND_MS });
+      loop.after(ROUND_MS);
       return false;
     },
     { isBackground: true },
   );
-  const close = (): void => {
-    loop.close();
-    timer?.cancel();
-  };
+  const close = (): void => loop.close();
   draining.addEventListener("abort", close);
   if (!draining.aborted) loop.notify("");
   return { close };

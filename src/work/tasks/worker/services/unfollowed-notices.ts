@@ -3,7 +3,6 @@
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
 import { getPrefixOp } from "../../../../client/kv/multi-read.ts";
 import { comparison, getOp, prefixEnd } from "../../../../client/kv/requests.ts";
-import type { Scheduled } from "../../../../environment.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { unfollowOps } from "../../format/notice-writes.ts";
 import { ENDINGS, type Ending } from "../../format/task/ending-notice.ts";
@@ -21,7 +20,6 @@ const CHECK_MS = 600_000;
 export function dropUnfollowed(typeContext: TaskTypeContext, own: WhenEnded = {}): Service {
   const { store, keys, layout, settings, type } = typeContext;
   let unused: readonly Ending[] = [];
-  let timer: Scheduled | undefined;
 
   const check = async (_: string, ctx: OperationContext): Promise<boolean> => {
     const reads = {
@@ -54,23 +52,14 @@ export function dropUnfollowed(typeContext: TaskTypeContext, own: WhenEnded = {}
   };
 
   const loop = new CheckLoop(typeContext, "delete the notices of a removed whenEnded", check, { isBackground: true });
-  const schedule = (): void => {
-    timer = store.clock.after(CHECK_MS, () => {
-      loop.notify("");
-      schedule();
-    });
-    timer.deferrable?.({ unchangedMs: 2 * CHECK_MS });
-  };
   return {
     onEvent(_signal, kv, exists): void {
-      if (kv.key !== keys.endingMarker || exists === (timer !== undefined)) return;
-      timer?.cancel();
-      [timer, unused] = [undefined, []];
-      if (exists && ENDINGS.some((ending) => own[ending] === undefined)) schedule();
+      if (kv.key !== keys.endingMarker || exists === loop.isScheduled) return;
+      loop.unschedule();
+      unused = [];
+      if (exists && ENDINGS.some((ending) => own[ending] === undefined))
+        loop.every(CHECK_MS, () => true, { unchangedMs: 2 * CHECK_MS });
     },
-    close(): void {
-      loop.close();
-      timer?.cancel();
-    },
+    close: () => loop.close(),
   };
 }
