@@ -12,6 +12,7 @@ import { hasCode, OperationContext } from "../../client/context/operation-contex
 import { listNames } from "../../client/kv/list-names.ts";
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { namePrefix } from "../../client/kv/names.ts";
+import { readPages } from "../../client/kv/range-pages.ts";
 import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
@@ -234,14 +235,10 @@ function decodeOutage(stored: unknown): Pick<Registration, "unavailable"> {
 /** Returns the number of claims by consumer ID. */
 async function countClaims(store: Store, layout: Layout, ctx: OperationContext): Promise<Map<ByteString, number>> {
   const counts = new Map<ByteString, number>();
-  const rangeEnd = prefixEnd(layout.allClaims);
-  for (let from = layout.allClaims; ;) {
-    const request = rangeRequest(from, { rangeEnd, limit: CLAIMS_PER_READ });
-    const { kvs, more } = await ctx.race(store.range(request, ctx.callOptions()));
+  const request = rangeRequest(layout.allClaims, { rangeEnd: prefixEnd(layout.allClaims), limit: CLAIMS_PER_READ });
+  for await (const { kvs } of readPages(store, request, ctx))
     for (const { value } of kvs) counts.set(value, (counts.get(value) ?? 0) + 1);
-    if (!more) return counts;
-    from = `${kvs.at(-1)?.key}\0`;
-  }
+  return counts;
 }
 
 /** Returns null if the lease has expired. A new leader renews all leases, which also counts as a renewal. */

@@ -10,6 +10,7 @@ import type { CallOptions, Store } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { namePrefix, textOfPart } from "../../client/kv/names.ts";
 import { timeOfStamp } from "../../client/kv/ordered-ids.ts";
+import { pagesFrom } from "../../client/kv/range-pages.ts";
 import { prefixRange, rangeRequest } from "../../client/kv/requests.ts";
 import type { KeyValue } from "../../shared/wire/kv.ts";
 import { decodeRecord } from "../tasks/format/task/format.ts";
@@ -51,18 +52,17 @@ async function search(
 ): Promise<UnfinishedRun | null> {
   const keys = new TaskKeys(namePrefix("task", from.task));
   const { key: prefix, rangeEnd } = prefixRange(keys.record(`${name}@`));
-  for (let key = `${prefix}${from.at}`; ;) {
-    const { kvs, more } = await store.range(rangeRequest(key, { rangeEnd, limit: PAGE_SIZE }), call);
+  const request = rangeRequest(`${prefix}${from.at}`, { rangeEnd, limit: PAGE_SIZE });
+  for await (const { kvs } of pagesFrom(request, (page) => store.range(page, call))) {
     for (const kv of kvs) {
       const [suffix, at, trigger = ""] = RUN.exec(textOfPart(kv.key.slice(prefix.length))) ?? [];
       if (suffix !== undefined && isUnfinished(kv)) {
         const dueAt = at === undefined ? timeOfStamp(trigger) || 0 : Number(at);
         return { id: `${name}@${suffix}`, dueAt, position: { ...from, at: Number(at ?? from.at) } };
       }
-      key = `${kv.key}\0`;
     }
-    if (!more) return null;
   }
+  return null;
 }
 
 function isUnfinished({ key, value }: KeyValue): boolean {

@@ -2,6 +2,7 @@
 
 import type { CallOptions, Store } from "../../client/connection/store.ts";
 import type { OperationContext } from "../../client/context/operation-context.ts";
+import { readPages } from "../../client/kv/range-pages.ts";
 import { getOp, prefixEnd, rangeAt, rangeRequest } from "../../client/kv/requests.ts";
 import { TxnCapacity, type WakeUps, wakeOps } from "../../client/session/combine-writes.ts";
 import { footprintOf } from "../../client/session/write-footprint.ts";
@@ -46,17 +47,15 @@ export async function changeKeys(
   change: (kvs: readonly KeyValue[]) => Promise<number>,
   ctx: OperationContext,
 ): Promise<number> {
-  const rangeEnd = prefixEnd(prefix);
+  if (limit <= 0) return 0;
+  const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), limit: KEYS_PER_PAGE, keysOnly: true });
   let changed = 0;
   let startRevision = asOf;
-  for (let from = prefix, isLast = false; !isLast && changed < limit;) {
-    const request = rangeRequest(from, { rangeEnd, limit: KEYS_PER_PAGE, keysOnly: true });
-    const { kvs, more, header } = await ctx.race(store.range(request, ctx.callOptions()));
+  for await (const { kvs, header } of readPages(store, request, ctx)) {
     const revision = (startRevision ??= header.revision);
     const existing = kvs.filter(({ modRevision }) => modRevision <= revision);
     while (existing.length > 0 && changed < limit) changed += await change(existing.splice(0, limit - changed));
-    from = `${kvs.at(-1)?.key}\0`;
-    isLast = !more;
+    if (changed >= limit) break;
   }
   return changed;
 }

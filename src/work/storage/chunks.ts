@@ -9,6 +9,7 @@
 
 import type { OperationContext } from "../../client/context/operation-context.ts";
 import { malformed } from "../../client/kv/errors.ts";
+import { pagesFrom } from "../../client/kv/range-pages.ts";
 import { isCreatedAt, prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import type { Settled } from "../../client/session/exactly-once-writer.ts";
 import { patiently } from "../../client/session/preliminary-request.ts";
@@ -107,14 +108,10 @@ export async function putChunks(
  * @throws QuorateError `MALFORMED` if any are missing
  */
 export async function readChunks(read: ReadRange, prefix: ByteString, count: number): Promise<ByteString> {
-  const rangeEnd = prefixEnd(prefix);
+  const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), limit: CHUNKS_PER_READ });
   const chunks: ByteString[] = [];
-  for (let from = prefix; chunks.length < count;) {
-    const kvs = await read(rangeRequest(from, { rangeEnd, limit: CHUNKS_PER_READ }));
-    const last = kvs.at(-1);
-    if (last === undefined) throw malformed(`a message at ${prefix}, with ${chunks.length} of ${count} chunks,`);
-    chunks.push(...kvs.map(({ value }) => value));
-    from = `${last.key}\0`;
-  }
-  return chunks.join("");
+  if (count === 0) return "";
+  for await (const { kvs } of pagesFrom(request, async (page) => ({ kvs: await read(page), more: true })))
+    if (chunks.push(...kvs.map(({ value }) => value)) >= count) return chunks.join("");
+  throw malformed(`a message at ${prefix}, with ${chunks.length} of ${count} chunks,`);
 }

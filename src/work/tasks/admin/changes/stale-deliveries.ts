@@ -6,7 +6,8 @@
  */
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
 import { readNamed } from "../../../../client/kv/multi-read.ts";
-import { getOp, prefixEnd } from "../../../../client/kv/requests.ts";
+import { readPages } from "../../../../client/kv/range-pages.ts";
+import { getOp, prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
 import { encodeLimitKey } from "../../format/task/keys.ts";
 import { libraryText } from "../../format/task/stored-text.ts";
 import { changeTasks, type TaskChange } from "../../store/stored-task.ts";
@@ -47,14 +48,12 @@ export async function failIfRecipientIsGone(
       : null;
   const options = { withSettings: true, onLeaseLost: () => sending.resultLeases.retire() };
   const backlog = sending.keys.keyed(encodeLimitKey(recipientId));
-  for (let from = backlog; ;) {
-    const read = getOp(from, { rangeEnd: prefixEnd(backlog), limit: PAGE, maxCount: 0 });
-    const { kvs } = (await readNamed(sending.store, { page: read }, ctx)).page;
+  const request = rangeRequest(backlog, { rangeEnd: prefixEnd(backlog), limit: PAGE, maxCount: 0 });
+  for await (const { kvs } of readPages(sending.store, request, ctx)) {
     const stale = kvs.filter(({ createRevision }) => createRevision < createdAt);
     const deliveries = await Promise.all(stale.map((message) => readDelivery(sending, message, ctx)));
     const ids = deliveries.flatMap((delivery) => delivery?.id ?? []);
     await changeTasks(sending, ids, fail, ctx, options);
-    if (kvs.length < PAGE) return reason;
-    from = `${kvs.at(-1)?.key}\0`;
   }
+  return reason;
 }

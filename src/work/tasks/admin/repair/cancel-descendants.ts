@@ -6,6 +6,7 @@
 import type { CallOptions } from "../../../../client/connection/store.ts";
 import { reasonOf } from "../../../../client/context/error-message.ts";
 import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
+import { pagesFrom } from "../../../../client/kv/range-pages.ts";
 import { prefixEnd, prefixRange, rangeRequest } from "../../../../client/kv/requests.ts";
 import { scanValues } from "../../../../client/kv/value-scan.ts";
 import { outcomeUnknown } from "../../../../client/session/errors.ts";
@@ -299,11 +300,9 @@ export async function* childrenOf(
 ): AsyncGenerator<string[]> {
   const prefix = typeContext.keys.record(run);
   const page = { rangeEnd: prefixEnd(prefix), limit: TASKS_PER_CHANGE, keysOnly: true, maxCount: 0 };
-  for (let from = prefix; ;) {
-    const kvs = await readerFor(typeContext, ctx)(rangeRequest(from, page));
+  const read = readerFor(typeContext, ctx);
+  for await (const { kvs } of pagesFrom(rangeRequest(prefix, page), async (each) => ({ kvs: await read(each) }))) {
     const suffixes = kvs.map(({ key }) => decodeURIComponent(key.slice(prefix.length)));
     yield suffixes.filter((suffix) => CHILD_SUFFIX.test(suffix)).map((suffix) => run + suffix);
-    if (kvs.length < TASKS_PER_CHANGE) return;
-    from = `${kvs.at(-1)?.key}\0`;
   }
 }

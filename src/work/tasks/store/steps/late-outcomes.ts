@@ -4,6 +4,7 @@
  */
 
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
+import { readPages } from "../../../../client/kv/range-pages.ts";
 import { prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
 import type { ByteString, Compare } from "../../../../shared/wire/kv.ts";
 import { moveOutcomes } from "../../format/child-outcome.ts";
@@ -26,14 +27,12 @@ export async function keepLateOutcomes(
   const { store, keys } = typeContext;
   const mailbox = keys.steps(task.id) + PATHS.outcomes;
   const page = { rangeEnd: prefixEnd(mailbox), limit: OUTCOMES_PER_WRITE, maxCount: 0 };
-  let revision: number | undefined;
-  for (let from = mailbox; ;) {
-    const { kvs, header } = await ctx.race(store.range(rangeRequest(from, page), ctx.callOptions()));
-    revision ??= header.revision;
+  let revision = 0;
+  for await (const { kvs, header } of readPages(store, rangeRequest(mailbox, page), ctx)) {
+    revision ||= header.revision;
     if (kvs.length > 0 && !(await commit(typeContext, [moveOutcomes(keys, task, kvs)], ctx))) return null;
-    if (kvs.length < OUTCOMES_PER_WRITE) return noOutcomeAfter(keys.steps(task.id), revision);
-    from = `${kvs.at(-1)?.key}\0`;
   }
+  return noOutcomeAfter(keys.steps(task.id), revision);
 }
 
 /** Returns the latest outcome of each such child, by its path in the mailbox. */

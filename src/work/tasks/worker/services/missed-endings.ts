@@ -9,6 +9,7 @@
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
 import { readKeys } from "../../../../client/kv/multi-read.ts";
 import { textOfPart } from "../../../../client/kv/names.ts";
+import { readPages } from "../../../../client/kv/range-pages.ts";
 import { comparison, prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
@@ -46,12 +47,10 @@ export async function addMissingNotices(
   const prefix = keys.histories(ending);
   const filter = { rangeEnd: prefixEnd(prefix), keysOnly: true, minModRevision: isValid ? revision + 1 : 0 };
   let hasMoved = !isValid;
-  for (let from = prefix, more = true; more;) {
-    const page = await store.range(rangeRequest(from, { ...filter, limit: KEYS_PER_READ }), ctx.callOptions());
+  for await (const page of readPages(store, rangeRequest(prefix, { ...filter, limit: KEYS_PER_READ }), ctx)) {
     const ids = page.kvs.map((each) => textOfPart(each.key.slice(prefix.length)));
     for (const batch of batchesOf(ids, HISTORIES_PER_READ))
       await repair(typeContext, { ending, follower, since }, batch, ctx);
-    [from, more] = [`${page.kvs.at(-1)?.key}\0`, page.more && ids.length > 0];
     hasMoved ||= ids.length > 0;
   }
   if (!hasMoved) return;
