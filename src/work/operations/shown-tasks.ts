@@ -16,7 +16,7 @@ import type { TaskReference } from "../tasks/format/task/record.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
 import { type Shown, type TaskVersion, versionOf } from "./as-shown.ts";
 import { cancelSelected } from "./bulk-cancel.ts";
-import { removeFailed, removeOfType } from "./bulk-remove.ts";
+import { removeAll, removeFailed } from "./bulk-remove.ts";
 import { retryFailed, retrySelected } from "./bulk-retry.ts";
 import type { Operator } from "./operator.ts";
 import { linksOf } from "./retry-order.ts";
@@ -89,7 +89,7 @@ export async function changeShown(
       { ...selection, ...call, keepSteps, ...checkpointChoice(keepCheckpoint) },
       say,
     );
-  if (operation === "remove") return await removeOfType(typeContext, { ...selection, ...call });
+  if (operation === "remove") return await removeAll(typeContext, { ...selection, ...call });
   using ctx = new OperationContext(clock, call);
   if (operation === "cancel") return await cancelSelected([typeContext], { ...selection, keepSteps }, ctx);
   const select = selectorOf(typeContext, selection, Number.POSITIVE_INFINITY, ctx);
