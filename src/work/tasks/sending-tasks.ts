@@ -32,13 +32,16 @@ import {
 } from "./admin/messages/mailbox.ts";
 import { stepName } from "./format/steps/step-format.ts";
 import { type TaskLabels, taskLabels } from "./format/task/labels.ts";
-import { RECIPIENT_LABEL, recipientLabelOf, SENT, type SendingInput } from "./format/task/sending-task.ts";
-import type { RunningTask } from "./run/workflow-context.ts";
+import {
+  RECIPIENT_LABEL,
+  recipientLabelOf,
+  SENT,
+  type SendingInput,
+  sendingTypeOf,
+} from "./format/task/sending-task.ts";
 import { readRecords } from "./store/dependencies.ts";
-import type { TaskOptions } from "./store/options/options.ts";
+import { type InternalRun, type InternalType, warnOfRetries } from "./store/internal-type.ts";
 import type { TaskTypeContext } from "./store/type-context.ts";
-import type { Attempt } from "./worker/attempt/attempt.ts";
-import { attemptOf } from "./worker/attempt/handler-context.ts";
 
 /** Options of `tx.send` for a task. */
 export interface TransactionMessageOptions extends CallOptions {
@@ -47,10 +50,6 @@ export interface TransactionMessageOptions extends CallOptions {
   /** Up to 7 labels of the task that delivers the message, and retains it for a day, or for 14 days if it fails. */
   readonly labels?: TaskLabels;
 }
-
-/** `waiting` means that the task has found its recipient failed. */
-type Progress = "sending" | "waiting" | "sent";
-type SendingHandler = (input: SendingInput, task: RunningTask<Progress>) => Promise<TaskMessageSent>;
 
 const CALL = "tx.send";
 const SEND: Spec<TransactionMessageOptions> = { ...is.CALL, id: identifier, labels: taskLabels };
@@ -64,14 +63,6 @@ const REPORTED_MS = 60_000;
 const SEND_TIMEOUT_MS = 30_000;
 /** The backoffs before this attempt add up to about a minute. */
 const REPORTED_ATTEMPT = 10;
-
-/** An error that can pass, such as a full mailbox, never ends a task, because later messages would overtake it. */
-export const SENDING_OPTIONS: TaskOptions = {
-  attempts: Number.POSITIVE_INFINITY,
-  retry: { baseMs: MIN_CHECK_MS, maxMs: MAX_CHECK_MS },
-  perKey: { concurrency: 1, holdWhileWaiting: true },
-};
-export const SENDING_CONCURRENCY = 16;
 
 /** A message whose value was taken at the call. */
 export class TransactionMessage {
@@ -126,25 +117,20 @@ export class TransactionMessage {
   }
 }
 
-export function sendingHandlerOf(recipient: TaskTypeContext, sending: TaskTypeContext): SendingHandler {
-  recipient.state.sendingHandler ??= ((input, task) =>
-    deliver(recipient, sending, input, task)) satisfies SendingHandler;
-  return recipient.state.sendingHandler as SendingHandler;
-}
+export const SENDING_TYPE: InternalType<SendingInput> = {
+  kind: "sending",
+  call: CALL,
+  nameOf: sendingTypeOf,
+  outcomeIn: (checkpoint) => (checkpoint === "sent" ? { duplicate: false } : undefined),
+  isValid: ({ name, value }, task) => task.info().key !== null && typeof name === "string" && typeof value === "string",
+  perform: deliver,
+};
 
-async function deliver(
-  recipient: TaskTypeContext,
-  sending: TaskTypeContext,
-  { name, id, value }: SendingInput,
-  task: RunningTask<Progress>,
-): Promise<TaskMessageSent> {
-  if (task.state === "sent") return { duplicate: false };
-  const { key: taskId, submittedAt, labels } = task.info();
-  if (taskId === null || typeof name !== "string" || typeof value !== "string") {
-    throw new NonRetryableError("only tx.send() can submit tasks of this type: remove this one");
-  }
-  // This counts the attempt, so that the next one reads the checkpoint, and the task's end deletes it.
-  if (task.state === null) await task.checkpoint("sending");
+/** The checkpoint `waiting` means that the task has found its recipient failed. */
+async function deliver({ name, id, value }: SendingInput, run: InternalRun): Promise<TaskMessageSent> {
+  const { target: recipient, own: sending, task } = run;
+  const { key, submittedAt, labels } = task.info();
+  const taskId = key as string;
   const { store, type } = recipient;
   if (task.state === "waiting") {
     using ctx = clusterContext(store, { signal: task.signal, timeoutMs: SEND_TIMEOUT_MS });
@@ -157,14 +143,14 @@ async function deliver(
     value: SENT,
     sentAt: submittedAt,
     labels: Object.keys(given).length === 0 ? undefined : given,
-    condition: (attemptOf(task) as Attempt<Progress>).delivery.claim.condition,
+    condition: run.claim(),
   };
   const options = { id: id ?? task.id, signal: task.signal, timeoutMs: SEND_TIMEOUT_MS };
-  const findTask: FindTask = (ctx, run) =>
-    run().catch(async (error: unknown) => {
+  const findTask: FindTask = (ctx, find) =>
+    find().catch(async (error: unknown) => {
       if (!hasCode(error, "TASK_UNKNOWN")) throw error;
       await store.databaseServer?.inbox?.flush(type, [taskId], ctx.callOptions());
-      return await run();
+      return await find();
     });
   const target = `the task ${JSON.stringify(taskId)} of type ${JSON.stringify(type)}`;
   try {
@@ -192,13 +178,7 @@ async function deliver(
     }
     if (task.attempt >= REPORTED_ATTEMPT && !hasCode(error, "TASK_UNKNOWN") && !task.signal.aborted) {
       const problem = `${CALL}: the message ${JSON.stringify(name)} for ${target} is retried without limit, and later messages wait for it`;
-      const remedy = `fix the cause, or cancel the task ${JSON.stringify(task.id)} of type ${JSON.stringify(sending.type)}`;
-      logOf(store.clock).warnOnce(
-        `${problem} (${remedy}): ${messageOf(error)}`,
-        "QUORATE_NO_PROGRESS",
-        task.id,
-        fields,
-      );
+      warnOfRetries(run, problem, error, task.id);
     }
     // The code of a full mailbox would end the task.
     if (hasCode(error, "INVALID_ARGUMENT")) throw new Error(messageOf(error));

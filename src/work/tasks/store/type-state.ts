@@ -64,10 +64,8 @@ export class TaskTypeState {
   readonly lateReplays: Map<string, number> = new Map();
   /** Until when replays are hurried (`../run/divergence/paced-replay.ts`). */
   hurriedUntil: number = Number.NEGATIVE_INFINITY;
-  /** Delivers the messages of `tx.send`. The type's workers share the function, or they would be reported as duplicates. */
-  sendingHandler: unknown;
-  /** The same for the relays of `tx.submit`. It is set once a worker has seen `TaskKeys.submittingMarker`. */
-  submittingHandler: unknown;
+  /** By `InternalType.kind`, once a worker has seen that marker. Workers share them, or they would be reported as duplicates. */
+  readonly internalHandlers: { sending?: unknown; submitting?: unknown } = {};
   /** Whether the type has `TaskKeys.sendingMarker`. Undefined until a worker has listed the control keys. */
   hasSendingMarker: boolean | undefined;
   readonly #store: Store;

@@ -6,21 +6,16 @@
  */
 
 import { parseStoredText, storedText } from "../../../client/codec/serialize.ts";
-import { messageOf } from "../../../client/context/error-message.ts";
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { comparison } from "../../../client/kv/requests.ts";
 import type { Staging } from "../../../client/kv/staging.ts";
 import { period } from "../../../shared/arguments/times.ts";
-import { logOf } from "../../../shared/arguments/warning.ts";
-import { NonRetryableError } from "../../handlers/non-retryable.ts";
 import type { Job, TaskReference } from "../format/task/record.ts";
-import { type RelayedSubmission, receiptOp, relayKeyOf } from "../format/task/sending-task.ts";
-import type { RunningTask } from "../run/workflow-context.ts";
+import { type RelayedSubmission, receiptOp, relayKeyOf, submittingTypeOf } from "../format/task/sending-task.ts";
+import { type InternalRun, type InternalType, warnOfRetries } from "../store/internal-type.ts";
 import type { SubmitOptions } from "../store/options/options.ts";
 import { StoredInput } from "../store/task-codec.ts";
 import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
-import type { Attempt } from "../worker/attempt/attempt.ts";
-import { attemptOf } from "../worker/attempt/handler-context.ts";
 
 /** The input of a relay. */
 export interface RelayInput {
@@ -41,8 +36,6 @@ export interface Relay {
   readonly options: SubmitOptions;
 }
 
-type Progress = "submitting" | RelayedSubmission;
-type RelayHandler = (input: RelayInput, task: RunningTask<Progress>) => Promise<RelayedSubmission>;
 type Submit = (input: StoredInput, options: SubmitOptions, receipt: Receipt) => Promise<RelayedSubmission>;
 
 const CALL = "tx.submit";
@@ -89,24 +82,21 @@ export async function relayOf(target: TaskTypeContext, job: Job, checked: Submit
   };
 }
 
-export function relayHandlerOf(target: TaskTypeContext, relays: TaskTypeContext, submit: Submit): RelayHandler {
-  target.state.submittingHandler ??= ((input, task) => relay(relays, submit, input, task)) satisfies RelayHandler;
-  return target.state.submittingHandler as RelayHandler;
+export function relayTypeOf(submit: Submit): InternalType<RelayInput> {
+  return {
+    kind: "submitting",
+    call: CALL,
+    nameOf: submittingTypeOf,
+    outcomeIn: (checkpoint) => (checkpoint === "submitting" ? undefined : (checkpoint ?? undefined)),
+    isValid: (input) => typeof input?.value === "string" && needsRelay(input.options),
+    perform: (input, run) => relay(submit, input, run),
+  };
 }
 
-async function relay(
-  relays: TaskTypeContext,
-  submit: Submit,
-  input: RelayInput,
-  task: RunningTask<Progress>,
-): Promise<RelayedSubmission> {
-  if (task.state !== null && task.state !== "submitting") return task.state;
-  if (typeof input?.value !== "string" || !needsRelay(input.options))
-    throw new NonRetryableError(`only ${CALL}() can submit tasks of this type: remove this one`);
-  // This counts the attempt, so that the next one reads the checkpoint, and the task's end deletes it.
-  if (task.state === null) await task.checkpoint("submitting");
+async function relay(submit: Submit, input: RelayInput, run: InternalRun): Promise<RelayedSubmission> {
+  const { own: relays, task } = run;
   const compare = [
-    (attemptOf(task) as Attempt<Progress>).delivery.claim.condition,
+    run.claim(),
     // `cancelAll` does not wait until this worker learns of the request.
     comparison(relays.keys.cancellation(task.id), { createRevision: 0 }),
   ];
@@ -125,9 +115,7 @@ async function relay(
     const isLate = clock.wallClock() - receipt.submittedAt >= REPORTED_MS;
     if (isLate && !task.signal.aborted && !hasCode(error, "INVALID_ARGUMENT")) {
       const problem = `${CALL}: a submission is retried without limit, and later ones of its key wait for it`;
-      const remedy = `fix the cause, or cancel the task ${JSON.stringify(task.id)} of type ${JSON.stringify(relays.type)}`;
-      const fields = { taskType: relays.type, taskId: task.id };
-      logOf(clock).warnOnce(`${problem} (${remedy}): ${messageOf(error)}`, "QUORATE_NO_PROGRESS", relays.type, fields);
+      warnOfRetries(run, problem, error, relays.type);
     }
     throw error;
   }

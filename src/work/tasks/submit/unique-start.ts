@@ -116,7 +116,7 @@ async function findObstacle(
 /** A submission only moves forward, from the inbox to its key's backlog and slot, and then to the request to cancel. */
 function relayPrefixes(typeContext: TaskTypeContext, { name, isReplaceable }: UniqueKey): readonly ByteString[] {
   const { store, type, state } = typeContext;
-  const mayHaveRelays = store.databaseServer?.inbox !== undefined || state.submittingHandler !== undefined;
+  const mayHaveRelays = store.databaseServer?.inbox !== undefined || state.internalHandlers.submitting !== undefined;
   if (isReplaceable !== true || !mayHaveRelays) return [];
   const { keys } = typeContext.otherType(submittingTypeOf(type));
   const relayKey = encodeLimitKey(relayKeyOf("unique", decodeURIComponent(name)));
