@@ -3,8 +3,11 @@
  *
  * Results are handed over one per event-loop iteration, in the order in which the steps first finished. Every run of the
  * handler therefore sees the same winner of a race, and numbers the repeated names of concurrent branches alike.
+ *
+ * The invariants of the fields hold between iterations of the event loop. `#assertInvariants` checks those that it can.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
+import { assert } from "../../../errors.ts";
 import { PATHS, type Step } from "../format/steps/step-format.ts";
 import { NEVER, needsMailbox } from "../format/task/record.ts";
 import { type DeliveryWaits, postponed } from "./delivery-waits.ts";
@@ -87,46 +90,59 @@ interface Result {
 }
 
 export class Scheduler {
-  /** The number of results that were handed over. */
+  /** The number of results that were handed over. It only rises, also across a `restart`. */
   round = 0;
-  /** False if the handler waits in its worker, as `checkWorkflow` needs for a run without replays. */
+  /** False if the handler waits in its worker, as `checkWorkflow` needs. Only `suspendNow` then suspends. */
   maySuspend = true;
+  /** Only `restart` replaces it, while the scheduler is stopped. */
   #parts: SchedulerParts;
+  /** Each ends at most once, and leaves this set before it does. */
   readonly #waits = new Set<Wait>();
-  /** The waits that the handler does not await, until it does. */
+  /** The waits that the handler does not await, until it does. None is in `#waits`. */
   readonly #dormant = new Map<StepPromise<unknown>, Wait>();
-  /** Sorted by position. */
+  /** Sorted by position. Only the first is handed over, and only if no reservation precedes it. */
   readonly #results: Result[] = [];
-  /** See `reserve`. */
+  /** The positions of `reserve`. While there is one, only `suspendNow` suspends. */
   readonly #reserved = new Map<Call, number>();
+  /** Set by the latest `reserve`, so that no reservation of a running scheduler lasts for ever. */
   #reservationTimer: Scheduled | null = null;
-  /** See `admit`. */
+  /** See `admit`. Empty while stopped, and whenever no result could be handed over. */
   readonly #admissions: (() => void)[] = [];
+  /** The unsettled promises of `track`. A result that cannot be handed over yet has one. */
   readonly #activities = new Set<Promise<unknown>>();
-  /** Ends each activity's `pause`. */
+  /** Ends each activity's `pause`. An activity has at most one, so the handler is idle if the two sets have one size. */
   readonly #pauses = new Set<() => void>();
-  /** See `whileOpening`. */
+  /** The unsettled promises of `whileOpening`. No wait ends unless it is 0. */
   #opening = 0;
+  /** An index of the log's mailbox as last read, or null until a wait needs one. */
   #messages: MessageIndex | null = null;
+  /** Whether a call of `#advance` is queued. There is at most one. */
   #isScheduled = false;
+  /** While it is set, no result is handed over, no wait ends, and no timer has an effect. */
   #isStopped = false;
+  /** What the slot was last told. It is set only while the handler is idle. */
   #isBackingOff = false;
   /** Whether `onLocalWait` was called since the handler was last busy. */
   #hasReportedWait = false;
   /** See `SchedulerParts`, as of the last check of the waits. */
   #defersRetries = false;
-  /** Whether a wait may be able to end that could not at the last check. */
+  /** Whether a wait may be able to end that could not at the last check. Only that check clears it. */
   #hasChanged = false;
+  /** The earliest due time that the last check has set `#timer` for, by the wall clock, or `NEVER`. */
   #nextDueAt = NEVER;
+  /** When a suspension was first possible, by the monotonic clock. Null unless the handler has been idle since. */
   #idleSince: number | null = null;
   /** When the handler began to wait for its next result. Unlike `#idleSince`, no read of the mailbox changes it. */
   #waitingSince: number | null = null;
+  /** Causes the next check of the waits. Each check cancels it, so at most one is pending. */
   #timer: Scheduled | null = null;
+  /** The only read of the mailbox in flight, during which no wait ends. A failed one stays, and ends the attempt. */
   #reading: Promise<void> | null = null;
+  /** Whether the mailbox has changed since the latest read began. */
   #hasNotice = false;
   /** Whether the waits have not seen the last read. They see it before the next, or a stream of notices would starve them. */
   #hasUnusedRead = false;
-  /** When the last finished read of the mailbox began. */
+  /** When the last finished read of the mailbox began, by the wall clock. A receive that is due later needs another. */
   #readAt = 0;
   readonly #startedAt: number;
 
@@ -285,6 +301,7 @@ export class Scheduler {
 
   /** Reverses `stop` for a cached run, whose log has just read the mailbox under the new claim. */
   restart({ slot, resumedAt }: Pick<SchedulerParts, "slot" | "resumedAt">, hasNotice: boolean): void {
+    assert(this.#isStopped && this.#admissions.length === 0, "a scheduler is restarted while it runs");
     this.#parts = { ...this.#parts, slot, resumedAt };
     this.#isStopped = false;
     this.#hasNotice = hasNotice;
@@ -359,7 +376,16 @@ export class Scheduler {
     for (const finish of this.#admissions.splice(0)) finish();
   }
 
+  #assertInvariants(): void {
+    assert(this.#pauses.size <= this.#activities.size, "a pause has no activity");
+    assert(this.#isIdle || !this.#isBackingOff, "a busy run has given up its slot for a backoff");
+    assert(this.#isIdle || this.#idleSince === null, "a busy run counts as idle");
+    const [first, second] = this.#results;
+    assert(!first || !second || first.position <= second.position, "the results are out of order");
+  }
+
   #advance(): void {
+    this.#assertInvariants();
     const [next] = this.#results;
     if (next === undefined || next.position > this.#firstReserved) {
       this.#parts.onDrained(() => [...this.#waits].some((wait) => this.#isLive(wait)));
@@ -440,7 +466,8 @@ export class Scheduler {
     if (endings.length > 0) this.#parts.onEndings(endings.map(([, ending]) => ending));
     if (this.#isStopped) return;
     for (const [wait, ending] of endings) {
-      this.#waits.delete(wait);
+      const wasOpen = this.#waits.delete(wait);
+      assert(wasOpen, "a wait ends twice, or while it is dormant");
       this.#hasReportedWait = false;
       wait.end(ending);
     }
@@ -531,6 +558,7 @@ export class Scheduler {
 
   #suspend(waits: readonly Wait[]): void {
     const { clock, suspensionDelayMs, prepareSuspension, stay } = this.#parts;
+    assert(this.#results.length + this.#reserved.size === 0, "a suspension would lose a result or a reservation");
     this.#idleSince ??= clock.now();
     const delayMs = suspensionDelayMs();
     const remainingMs = this.#idleSince - clock.now() + delayMs;
