@@ -47,11 +47,11 @@ export {
   type FailingStepRow,
   readActivity,
 } from "./operations/views/activity.ts";
-export { type Affected, affectedBy, type Ending } from "./operations/views/affected.ts";
+export { type Affected, affectedBy, type EndingAction } from "./operations/views/affected.ts";
 export { type QueueRow, queueRow, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
 export { countFiltered, type FilteredCounts, pageToCount } from "./operations/views/filtered-counts.ts";
-export { readHoldOf } from "./operations/views/hold.ts";
-export { holdSentence, type SentencePart } from "./operations/views/hold-sentence.ts";
+export { readHeldByOf } from "./operations/views/hold.ts";
+export { heldBySentence, type SentencePart } from "./operations/views/hold-sentence.ts";
 export {
   readKeyBacklogs,
   type TaskKeyFilter,

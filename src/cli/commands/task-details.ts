@@ -2,7 +2,7 @@
 
 import type { TaskDetails, TaskError, TaskHolder, TaskRewind, TaskStep, TaskWait } from "../../core.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
-import { holdSentence } from "../../work/operations.ts";
+import { heldBySentence } from "../../work/operations.ts";
 import { labelsText } from "./task-labels.ts";
 import { escapeText, jsonText } from "./work-arguments.ts";
 
@@ -82,7 +82,7 @@ export function postponedText(postponed: TaskDetails<unknown>["postponed"]): str
 
 /** Says what holds a task, as one item. Returns no item if nothing does. */
 export function holdText(type: string, status: Pick<TaskDetails<unknown>, "heldBy" | "key">): string[] {
-  const parts = holdSentence(type, status).map((part) => {
+  const parts = heldBySentence(type, status).map((part) => {
     if (typeof part === "string") return part;
     if ("time" in part) return timestamp(part.time);
     if (!("task" in part)) return jsonText("key" in part ? part.key : part.type);

@@ -5,7 +5,7 @@ import type { SubmitOptions, TaskDetails, TaskHandle, TaskHolder, TaskStatus } f
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { readable, withoutUnreadable } from "../../work/display.ts";
-import { readGroupStatuses, readHoldOf } from "../../work/operations.ts";
+import { readGroupStatuses, readHeldByOf } from "../../work/operations.ts";
 import { warnIgnored } from "../argument-checks.ts";
 import { addClientOptions, type LibraryContext, type Output } from "../client-options.ts";
 import { usageError } from "../failure.ts";
@@ -263,7 +263,7 @@ function addStatus(task: Command, terminal: Terminal): void {
       const status = withoutUnreadable(await handle.status());
       const showsWorker = status.state === "running" && format !== "plain";
       const worker = showsWorker ? (await handle.status({ details: true })).worker : undefined;
-      const [hold, groups] = await Promise.all([readHoldOf(handle, status), readGroupStatuses(handle)]);
+      const [hold, groups] = await Promise.all([readHeldByOf(handle, status), readGroupStatuses(handle)]);
       print(statusOutput(type, id, { ...status, ...hold, ...groups }, worker));
     }),
   );

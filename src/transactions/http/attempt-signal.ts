@@ -27,21 +27,21 @@ export function attemptSignal(
 }
 
 /** The requests in flight of each signal. They share one listener, because Node walks a signal's listeners to add one. */
-const followers = new WeakMap<AbortSignal, Set<AbortController>>();
+const attempts = new WeakMap<AbortSignal, Set<AbortController>>();
 
 function follow(parent: AbortSignal, controller: AbortController): () => void {
   if (parent.aborted) controller.abort(parent.reason);
-  const controllers = followers.get(parent) ?? new Set();
-  followers.set(parent, controllers.add(controller));
-  if (controllers.size === 1) parent.addEventListener("abort", abortFollowers);
+  const controllers = attempts.get(parent) ?? new Set();
+  attempts.set(parent, controllers.add(controller));
+  if (controllers.size === 1) parent.addEventListener("abort", abortAttempts);
   return () => {
     controllers.delete(controller);
-    if (controllers.size === 0) parent.removeEventListener("abort", abortFollowers);
+    if (controllers.size === 0) parent.removeEventListener("abort", abortAttempts);
   };
 }
 
 /** `this` is not the signal on Cloudflare Workers with an older compatibility date. */
-function abortFollowers(event: Event): void {
+function abortAttempts(event: Event): void {
   const parent = event.target as AbortSignal;
-  for (const controller of followers.get(parent) ?? []) controller.abort(parent.reason);
+  for (const controller of attempts.get(parent) ?? []) controller.abort(parent.reason);
 }

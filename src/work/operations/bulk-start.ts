@@ -9,7 +9,7 @@ import { sendingTypeOf } from "../tasks/format/task/sending-task.ts";
 import { removeAllErrorTexts } from "../tasks/legacy/error-texts.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
 import { relaysOf, withdrawRelays } from "./pending-relays.ts";
-import { type Selection, Totals } from "./selection.ts";
+import { BulkTotals, type Selection } from "./selection.ts";
 
 type Types = readonly TaskTypeContext[];
 /** One type, or all. Those are listed after the inbox has been moved, which can create types. */
@@ -21,8 +21,8 @@ export async function startBulk(
   scope: Scope,
   selection: Selection,
   ctx: OperationContext,
-): Promise<{ readonly types: Types; readonly candidates: Types; readonly totals: Totals }> {
-  const [{ search, shown }, totals] = [selection, new Totals(selection)];
+): Promise<{ readonly types: Types; readonly candidates: Types; readonly totals: BulkTotals }> {
+  const [{ search, shown }, totals] = [selection, new BulkTotals(selection)];
   const isAll = "readTypes" in scope;
   const takesUnfinished = action === "cancel" || search.states.some(isUnfinished);
   await moveInbox(

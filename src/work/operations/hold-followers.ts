@@ -2,7 +2,7 @@
 import type { Store } from "../../client/connection/store.ts";
 import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
 import { typesWith } from "../tasks/admin/changes/ending-notices.ts";
-import { holdOp } from "../tasks/format/notice-writes.ts";
+import { deferralOp } from "../tasks/format/notice-writes.ts";
 import type { TaskLabels } from "../tasks/format/task/labels.ts";
 import type { TaskTypeContext } from "../tasks/store/type-context.ts";
 
@@ -11,8 +11,8 @@ const MARGIN_MS = 600_000;
 const MAX_WAIT_MS = 86_400_000;
 const RELEASE = { timeoutMs: 5_000 };
 
-/** Returns a function that ends the hold. It writes nothing unless a type has had `whenEnded`. */
-export async function holdFollowers(
+/** Returns a function that ends the deferral. It writes nothing unless a type has had `whenEnded`. */
+export async function deferFollowers(
   store: Store,
   types: readonly TaskTypeContext[],
   { labels, waitMs }: { readonly labels: TaskLabels; readonly waitMs: number },
@@ -28,7 +28,7 @@ export async function holdFollowers(
   const lease = await store.grantLease(ttlSeconds, undefined, ctx.callOptions()).catch(unlessRefused);
   if (lease === undefined) return undefined;
   for (const { keys } of followed) {
-    const request = { compare: [], success: [holdOp(keys, labels, lease.id)], failure: [] };
+    const request = { compare: [], success: [deferralOp(keys, labels, lease.id)], failure: [] };
     await store.txn(request, ctx.callOptions()).catch(unlessRefused);
   }
   // The lease also expires.

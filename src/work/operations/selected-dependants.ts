@@ -7,13 +7,13 @@ import { scanRange } from "../tasks/admin/listing/record-scan.ts";
 import { indexSource } from "../tasks/admin/listing/sources.ts";
 import type { TaskReference } from "../tasks/format/task/record.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
-import { matching, type SelectedType, type Selection, type Totals } from "./selection.ts";
+import { type BulkTotals, matching, type SelectedType, type Selection } from "./selection.ts";
 
 /** Returns all of them, or at least as many of the newest as the limit allows to change. */
 export async function selectedDependants(
   types: readonly SelectedType[],
   selection: Selection,
-  totals: Totals,
+  totals: BulkTotals,
   ctx: OperationContext,
 ): Promise<TaskReference[]> {
   const search: Search = { ...selection.search, states: ["blocked"], stage: "blockedByDependencies" };
@@ -38,7 +38,7 @@ export async function selectedDependants(
 async function newest(
   types: readonly SelectedType[],
   search: Search,
-  totals: Totals,
+  totals: BulkTotals,
   ctx: OperationContext,
 ): Promise<TaskReference[]> {
   const listed: { readonly type: SelectedType; readonly id: string; readonly revision: number }[] = [];

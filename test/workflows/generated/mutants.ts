@@ -48,7 +48,7 @@ export const PROGRAM_FAULTS: readonly Fault[] = [
   fault(
     "a retry ignores the steps that have followed a failure",
     "identity: a call got another's result",
-    [RETRY_PLAN, "const followers = followersOf(id, repeated, kept);", "const followers = null;"],
+    [RETRY_PLAN, "const laterSteps = laterStepsOf(id, repeated, kept);", "const laterSteps = null;"],
     [RETRY_PLAN, "const orderOf = orderAfter(repeated, kept);", "const orderOf = () => ({});"],
     [
       "src/work/tasks/run/divergence/retried-order.ts",

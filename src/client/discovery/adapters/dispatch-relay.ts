@@ -1,5 +1,5 @@
 /**
- * Relays the events of one undici request to its handler, so that several attempts look like a single one.
+ * Forwards the events of one undici request to its handler, so that several attempts look like a single one.
  *
  *     handler:   started ────────────────────────────────────────▶ response ─▶ data … ─▶ complete
  *                   ▲                                                 ▲
@@ -51,7 +51,7 @@ function controllerOf(startCallback: string, [first]: readonly unknown[]): Contr
   return startCallback === "onConnect" ? { abort: first as Controller["abort"] } : (first as Controller);
 }
 
-export class DispatchRelay {
+export class DispatchProxy {
   readonly #handler: Handler;
   readonly #abortController = new AbortController();
   #isStarted = false;
@@ -117,14 +117,14 @@ export class DispatchRelay {
       }
       return callback(...this.#withProxyController(args));
     };
-    const relayed: Record<string, Callback> = {};
+    const forwarded: Record<string, Callback> = {};
     for (const name of ALL_CALLBACKS) {
       const callback = this.#getCallback(name);
-      if (callback !== null) relayed[name] = (...args) => forward(name, callback, args);
+      if (callback !== null) forwarded[name] = (...args) => forward(name, callback, args);
     }
     signal.addEventListener("abort", onAbort, { once: true });
     connection?.waiting();
-    send(relayed);
+    send(forwarded);
     return promise;
   }
 
@@ -163,24 +163,24 @@ export class DispatchRelay {
     return args[0] === this.#controller ? [this.#proxyController, ...args.slice(1)] : args;
   }
 
-  readonly #proxyController: Controller & { readonly aborted: boolean; readonly reason: unknown } = ((relay) => ({
+  readonly #proxyController: Controller & { readonly aborted: boolean; readonly reason: unknown } = ((proxy) => ({
     get paused() {
-      return relay.#controller?.paused ?? false;
+      return proxy.#controller?.paused ?? false;
     },
     get aborted() {
-      return relay.#abortController.signal.aborted;
+      return proxy.#abortController.signal.aborted;
     },
     get reason() {
-      return relay.#abortReason ?? null;
+      return proxy.#abortReason ?? null;
     },
     get rawHeaders() {
-      return relay.#controller?.rawHeaders;
+      return proxy.#controller?.rawHeaders;
     },
     get rawTrailers() {
-      return relay.#controller?.rawTrailers;
+      return proxy.#controller?.rawTrailers;
     },
-    abort: (reason: unknown) => relay.#abort(reason),
-    pause: () => relay.#controller?.pause?.(),
-    resume: () => relay.#controller?.resume?.(),
+    abort: (reason: unknown) => proxy.#abort(reason),
+    pause: () => proxy.#controller?.pause?.(),
+    resume: () => proxy.#controller?.resume?.(),
   }))(this);
 }

@@ -6,7 +6,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import {
   type Affected,
   affectedBy,
-  type Ending,
+  type EndingAction,
   type IncidentTasks,
   type ListedIncident,
   listIncidentTasks,
@@ -15,7 +15,7 @@ import { type Query, query } from "../route.ts";
 import { TASK } from "./task-steps.ts";
 import { rowsWithSteps, type TaskRows } from "./tasks.ts";
 
-export const getAffectedTasks: Query<{ operation: Ending; tasks: readonly TaskReference[] }, Affected> = query(
+export const getAffectedTasks: Query<{ operation: EndingAction; tasks: readonly TaskReference[] }, Affected> = query(
   {
     operation: required(is.oneOf("cancel", "cancelDescendants", "remove")),
     tasks: required(is.arrayOf(nested<TaskReference>({ ...TASK, [STRICT]: true }))),

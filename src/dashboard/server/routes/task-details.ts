@@ -12,7 +12,7 @@ import { withoutUnreadable } from "../../../work/display.ts";
 import {
   type Explanation,
   explainTask,
-  holdSentence,
+  heldBySentence,
   type Membership,
   type SentencePart,
   tasksToShow,
@@ -70,7 +70,7 @@ export const getTask: Query<TaskReference & StepFilter, TaskView> = query(
       ...details,
       ...(await explainTask(task, details, context, AS_BUTTONS)),
       ...timelineView(details, task),
-      hold: holdSentence(task.type, details),
+      hold: heldBySentence(task.type, details),
       input: previewJson(details.input),
       result: "result" in details ? previewJson(details.result) : null,
       progress: "progress" in details ? previewJson(details.progress ?? undefined) : null,

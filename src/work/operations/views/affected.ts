@@ -39,10 +39,10 @@ const MAX_BLOCKED = 5_000;
 type Dependant = TaskReference & Blocked;
 
 /** A cancellation ends the tasks and their descendants. A removal leaves the descendants running. */
-export type Ending = "cancel" | "cancelDescendants" | "remove";
+export type EndingAction = "cancel" | "cancelDescendants" | "remove";
 
 export async function affectedBy(
-  operation: Ending,
+  operation: EndingAction,
   tasks: readonly TaskReference[],
   operator: Operator,
 ): Promise<Affected> {

@@ -14,7 +14,7 @@ export type SentencePart =
   | { readonly time: number };
 
 /** Returns no parts if nothing holds the task. */
-export function holdSentence(
+export function heldBySentence(
   type: string,
   { heldBy, key = "" }: Pick<TaskDetails<unknown>, "heldBy" | "key">,
 ): SentencePart[] {

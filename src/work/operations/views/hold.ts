@@ -31,7 +31,7 @@ const NOBODY = { tasks: [], ahead: 0 } as const;
 type Ahead = Pick<TaskHold, "tasks" | "ahead" | "isLowerBound">;
 
 /** Returns the `heldBy` of a detailed status, without reading the task's input and steps. */
-export async function readHoldOf(
+export async function readHeldByOf(
   { typeContext, id }: { readonly typeContext: TaskTypeContext; readonly id: string },
   status: TaskStatus<unknown>,
   options: CallOptions = {},
@@ -40,12 +40,12 @@ export async function readHoldOf(
   const { store, keys } = typeContext;
   using ctx = new OperationContext(store.clock, options);
   const [kv] = (await readNamed(store, { record: getOp(keys.record(id)) }, ctx)).record.kvs;
-  const heldBy = kv && (await readHold(typeContext, id, status, decodeRecord(kv.key, kv.value), ctx));
+  const heldBy = kv && (await readHeldBy(typeContext, id, status, decodeRecord(kv.key, kv.value), ctx));
   return heldBy ? { heldBy } : {};
 }
 
 /** Returns undefined if nothing holds the task, or this client's role may not read what does. */
-export async function readHold(
+export async function readHeldBy(
   typeContext: TaskTypeContext,
   id: string,
   status: TaskStatus<unknown>,

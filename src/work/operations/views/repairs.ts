@@ -64,10 +64,10 @@ function repairsFor(id: string, { data, late }: FailedSteps, say: Wording): Repa
   const accepted: Repair[] = ["retryFrom", mayHaveCompensated(id, data) ? "cancelKeepingSteps" : "cancel"];
   const hasCleanups = decodeCleanups(data.get(PATHS.cleanups)).count > 0;
   try {
-    const { followers } = prepareRetry(id, new Map(data), undefined, { late });
+    const { laterSteps } = prepareRetry(id, new Map(data), undefined, { late });
     // A failed child may need it. The children are not read here.
-    if (followers !== null || hasCalls(data)) accepted.push("keepSteps");
-    if (followers !== null) refusePlainRetry(id, followers);
+    if (laterSteps !== null || hasCalls(data)) accepted.push("keepSteps");
+    if (laterSteps !== null) refusePlainRetry(id, laterSteps);
     return { accepted: [...accepted, "retry"], hasCleanups };
   } catch (error) {
     if (!hasCode(error, "FAILED_PRECONDITION")) throw error;

@@ -133,7 +133,7 @@ export class Sender {
         dedupeKey,
         groupKey,
         extraOps,
-        followers: [],
+        laterMessages: [],
       });
     } finally {
       this.#writer.sending -= 1;
@@ -240,19 +240,19 @@ export class Sender {
     while (sent.length < payloads.length) {
       const [payload = "", ...rest] = payloads.slice(sent.length, sent.length + MAX_OPS_PER_WRITE);
       await this.#capacity.reserve(ctx, waitsForCapacity(options));
-      const followers: BatchedMessage[] = [];
+      const laterMessages: BatchedMessage[] = [];
       let bytes = payload.length + overhead;
       for (const next of isChunked(payload) ? [] : rest) {
         bytes += next.length + overhead;
         if (isChunked(next) || bytes > BATCH_BYTES || !this.#capacity.tryReserve()) break;
-        followers.push({ payload: next, messageId: "" });
+        laterMessages.push({ payload: next, messageId: "" });
       }
       try {
         const batcher = this.#batcherFor(await this.#sessions.current(ctx.callOptions()));
-        sent.push(await this.#put({ ...common, batcher, payload, followers }));
-        for (const { messageId } of followers) sent.push({ messageId, duplicate: false });
+        sent.push(await this.#put({ ...common, batcher, payload, laterMessages }));
+        for (const { messageId } of laterMessages) sent.push({ messageId, duplicate: false });
       } finally {
-        this.#capacity.finishSend(1 + followers.length);
+        this.#capacity.finishSend(1 + laterMessages.length);
       }
     }
     return sent;
@@ -334,7 +334,7 @@ export class Sender {
   }
 
   async #enqueue(
-    { batcher, ctx, payload, options, priority, dedupeKey, groupKey, extraOps, followers }: PendingSend,
+    { batcher, ctx, payload, options, priority, dedupeKey, groupKey, extraOps, laterMessages }: PendingSend,
     messageId: ByteString,
     chunks: Chunks,
   ): Promise<Sent> {
@@ -365,10 +365,10 @@ export class Sender {
         ...(extra.compare ?? []),
       ];
       const success = [putOp(entry.key, value), ...dedupeOps, ...chunks.detach, ...extra.success];
-      for (const follower of followers) {
-        follower.messageId = this.#orderedIds.next();
-        const followerEntry = entryOf(this.#layout, envelope, groupKey, follower.messageId, follower.messageId, dueMs);
-        success.push(putOp(followerEntry.key, encodeStored({ envelope, payload: follower.payload })));
+      for (const later of laterMessages) {
+        later.messageId = this.#orderedIds.next();
+        const laterEntry = entryOf(this.#layout, envelope, groupKey, later.messageId, later.messageId, dueMs);
+        success.push(putOp(laterEntry.key, encodeStored({ envelope, payload: later.payload })));
       }
       const failure = [
         ...(dedupeKey === null ? [] : [getOp(dedupeKey)]),
@@ -497,7 +497,7 @@ interface PendingSend {
   readonly dedupeKey: ByteString | null;
   readonly groupKey: ByteString | null;
   readonly extraOps: (location: MessageLocation) => ExtraOps;
-  readonly followers: readonly BatchedMessage[];
+  readonly laterMessages: readonly BatchedMessage[];
 }
 
 /**

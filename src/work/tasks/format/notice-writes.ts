@@ -39,6 +39,6 @@ export function unfollowOps(keys: TaskKeys, endings: readonly Ending[]): Request
 }
 
 /** Keeps the notices with these labels from becoming followers while the lease lasts. */
-export function holdOp(keys: TaskKeys, labels: TaskLabels, lease: LeaseId): RequestOp {
-  return putOp(keys.endingHolds + lease.toString(16), encodeJson(labels), lease);
+export function deferralOp(keys: TaskKeys, labels: TaskLabels, lease: LeaseId): RequestOp {
+  return putOp(keys.followerDeferrals + lease.toString(16), encodeJson(labels), lease);
 }

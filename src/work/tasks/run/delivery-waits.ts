@@ -13,7 +13,7 @@ import { findDelivery, mayHaveDeliveries } from "../admin/messages/pending-deliv
 import { PATHS } from "../format/steps/step-format.ts";
 import { encodeJson, NEVER } from "../format/task/record.ts";
 import { sendingTypeOf } from "../format/task/sending-task.ts";
-import { type Ending, isTimer, type OpenWait } from "./log/waits.ts";
+import { isTimer, type OpenWait, type WaitEnding } from "./log/waits.ts";
 import type { StepRunnerParts } from "./run-parts.ts";
 
 const MIN_CHECK_MS = 250;
@@ -22,7 +22,7 @@ const REPORTED_MS = 60_000;
 const MAX_WAIT_MS = 3_600_000;
 const TIMEOUT_MS = 10_000;
 
-type Endings<Wait> = readonly (readonly [Wait, Ending])[];
+type Endings<Wait> = readonly (readonly [Wait, WaitEnding])[];
 
 export interface Review<Wait> {
   /** The endings before the first timer that must wait. */
@@ -66,7 +66,7 @@ export class DeliveryWaits {
     const open = new Set(waits.flatMap(({ step }) => (step.kind === "receive" ? step.name : [])));
     if (open.size === 0) return { endings };
     const [names, checked] = [JSON.stringify([...open].sort()), this.#checked];
-    const isCovered = ({ at }: Ending): boolean => names === checked.names && at <= checked.dueAt;
+    const isCovered = ({ at }: WaitEnding): boolean => names === checked.names && at <= checked.dueAt;
     const held = endings.find((each) => isTimer(each) && !(isCovered(each[1]) && each[1].at < checked.heldFrom));
     if (held === undefined) return { endings };
     if (held !== endings[0]) return { endings: endings.slice(0, endings.indexOf(held)) };

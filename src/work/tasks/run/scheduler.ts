@@ -13,7 +13,7 @@ import { NEVER, needsMailbox } from "../format/task/record.ts";
 import { type DeliveryWaits, postponed } from "./delivery-waits.ts";
 import type { StepPromise } from "./guesses/step-promise.ts";
 import type { StepLog } from "./log/step-log.ts";
-import { type Ending, endingsOf, MessageIndex, type OpenWait, overdueTimes } from "./log/waits.ts";
+import { endingsOf, MessageIndex, type OpenWait, overdueTimes, type WaitEnding } from "./log/waits.ts";
 import type { Call, RunSlot } from "./run-parts.ts";
 
 /** Timers follow the monotonic clock, so this bounds the effect of a change to the wall clock. */
@@ -39,7 +39,7 @@ export type Backoff = "local" | "locked" | "refused" | "suspending" | "snoozed";
 export interface Wait extends OpenWait {
   readonly backoff?: Backoff | undefined;
   readonly call: Call;
-  readonly end: (ending: Ending) => void;
+  readonly end: (ending: WaitEnding) => void;
 }
 
 export interface SchedulerParts {
@@ -68,7 +68,7 @@ export interface SchedulerParts {
   /** Called when the handler no longer awaits a wait. */
   readonly onMovedOn: () => void;
   /** Called before waits end. It may suspend the run instead. */
-  readonly onEndings: (endings: readonly Ending[]) => void;
+  readonly onEndings: (endings: readonly WaitEnding[]) => void;
   /**
    * @param isCertain whether the handler has begun one of the waits since its last result
    * @param isDue see `Suspension`

@@ -1,6 +1,6 @@
 /** The part of a confirmation that names the other tasks which a cancellation or a removal affects. */
 import type { TaskReference } from "../../../../index.ts";
-import type { Affected, Ending } from "../../../../work/operations.ts";
+import type { Affected, EndingAction } from "../../../../work/operations.ts";
 import { messageOf } from "../../api.ts";
 import { formatCount, get, quoted } from "../../components/index.ts";
 import { plural } from "./parts.tsx";
@@ -14,7 +14,7 @@ const PARTIAL = "There may be other members, children or dependants: not all tas
  * @param isAll false if the action has further tasks
  */
 export async function describeAffected(
-  operation: Ending,
+  operation: EndingAction,
   tasks: readonly TaskReference[],
   isAll = true,
 ): Promise<string> {

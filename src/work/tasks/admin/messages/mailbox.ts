@@ -33,9 +33,9 @@ import {
   MAX_MAILBOX_BYTES,
   MAX_MESSAGE_BYTES,
   MAX_MESSAGES,
+  type MailboxTotals,
   PATHS,
   stepName,
-  type Totals,
   totalsOf,
   valueOf,
 } from "../../format/steps/step-format.ts";
@@ -337,7 +337,7 @@ async function trySend(
 function messageOps(
   { store, keys }: TaskTypeContext,
   { taskId, name, id, value, receipt }: Outgoing,
-  totals: Totals,
+  totals: MailboxTotals,
 ): RequestOp[] {
   const [root, number] = [keys.steps(taskId), totals.messages - 1];
   const sent = receipt
@@ -351,7 +351,7 @@ function messageOps(
   ];
 }
 
-function checkTotals({ caller, taskId }: Outgoing, totals: Totals): void {
+function checkTotals({ caller, taskId }: Outgoing, totals: MailboxTotals): void {
   if (totals.messages <= MAX_MESSAGES && totals.bytes <= MAX_MAILBOX_BYTES) return;
   throw invalidArgument(
     `${caller}: the task ${taskId} would have ${totals.messages} messages of ${totals.bytes} bytes, ` +

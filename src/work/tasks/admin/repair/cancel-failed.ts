@@ -59,8 +59,8 @@ export async function cancelFailed(
 /** Whether a cancellation needs `keepSteps`. */
 export function mayHaveCompensated(id: string, data: StepData): boolean {
   try {
-    const { followers, retried } = prepareRetry(id, new Map(data), undefined, { late: new Map() });
-    if (retried.length > 0) return followers !== null;
+    const { laterSteps, retried } = prepareRetry(id, new Map(data), undefined, { late: new Map() });
+    if (retried.length > 0) return laterSteps !== null;
   } catch (error) {
     if (hasCode(error, "FAILED_PRECONDITION")) return true;
     throw error;

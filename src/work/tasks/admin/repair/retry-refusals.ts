@@ -8,7 +8,7 @@ import { isUnplaced } from "../../format/steps/step-order.ts";
 const MAX_LISTED_NAMES = 10;
 
 /** The kept steps that the handler has called after it could see a failure which the retry undoes. */
-export interface Followers {
+export interface LaterSteps {
   readonly failed: Step;
   readonly steps: ReadonlySet<Step>;
 }
@@ -17,7 +17,7 @@ export interface Followers {
  * Returns null if there are none. The handler then makes all stored calls again before it gets a new result.
  * @throws QuorateError `FAILED_PRECONDITION` if one shares its name, because the calls can now come in another order
  */
-export function followersOf(id: string, repeated: ReadonlySet<Step>, kept: readonly Step[]): Followers | null {
+export function laterStepsOf(id: string, repeated: ReadonlySet<Step>, kept: readonly Step[]): LaterSteps | null {
   const positionOf = ({ finished, failedAt }: Step): number => finished ?? failedAt?.[0] ?? 0;
   const [failed] = [...repeated].sort((a, b) => positionOf(a) - positionOf(b));
   if (failed === undefined) return null;
@@ -37,7 +37,7 @@ export function followersOf(id: string, repeated: ReadonlySet<Step>, kept: reado
 }
 
 /** The stored steps cannot tell `finally` and other branches from a compensation. */
-export function refusePlainRetry(id: string, { failed, steps }: Followers): never {
+export function refusePlainRetry(id: string, { failed, steps }: LaterSteps): never {
   const names = [...new Set(Array.from(steps, ({ name }) => JSON.stringify(name)))];
   const rest = names.length > MAX_LISTED_NAMES ? ` and ${names.length - MAX_LISTED_NAMES} more` : "";
   throw retryRefused(

@@ -15,7 +15,7 @@ import type { StepLog } from "./step-log.ts";
 type Sent = Pick<Message, "sentAt" | "viaSql">;
 
 /** How a wait ends. */
-export interface Ending {
+export interface WaitEnding {
   /** When the event that ends it happened, in Unix milliseconds. */
   readonly at: number;
   /** Set if a group has settled at an unknown time up to `at`. */
@@ -30,7 +30,7 @@ export interface Ending {
 /** What a run knows of the group for which a `settled()` waits; see `../steps/group-settling.ts`. */
 export interface Settling {
   /** Set once a check has found that the group has settled. */
-  ending: Ending | null;
+  ending: WaitEnding | null;
   /** Returns null unless the group must be read before any wait ends. See `WaitConditions` for the arguments. */
   check(now: number, overdue: readonly number[]): Promise<void> | null;
   /** Discards what the checks have found. Members may be retried while the wait is not considered. */
@@ -103,8 +103,8 @@ export function endingsOf<Wait extends OpenWait>(
   log: StepLog,
   messages: MessageIndex,
   conditions: WaitConditions,
-): readonly (readonly [Wait, Ending])[] {
-  let endings: (readonly [Wait, Ending])[] = [];
+): readonly (readonly [Wait, WaitEnding])[] {
+  let endings: (readonly [Wait, WaitEnding])[] = [];
   /** By the path of their next message. */
   const receives = new Map<ByteString | undefined, Wait[]>();
   for (const wait of waits) {
@@ -117,7 +117,7 @@ export function endingsOf<Wait extends OpenWait>(
     const ending = step.kind === "call" ? endOfCall(wait, log) : endOfSleep(step, conditions.now);
     if (ending !== null) endings.push([wait, ending]);
   }
-  let oldest: readonly [Wait, Ending] | undefined;
+  let oldest: readonly [Wait, WaitEnding] | undefined;
   for (const [path, named] of receives) {
     for (const each of endsOfReceives(named, log, path, conditions)) {
       if (each[1].fields.message === undefined) endings.push(each);
@@ -142,7 +142,7 @@ export function endingsOf<Wait extends OpenWait>(
  * Moves a message before the sleeps and timeouts that were over when they began, if it had been sent by then.
  * Otherwise the order of a race's members would decide between them.
  */
-function precedeOverdueWaits<Entry extends readonly [OpenWait, Ending]>(endings: Entry[], message: Entry): void {
+function precedeOverdueWaits<Entry extends readonly [OpenWait, WaitEnding]>(endings: Entry[], message: Entry): void {
   const sentAt = message[1].fields.message?.sentAt ?? NEVER;
   const position = endings.indexOf(message);
   const overdue = endings.findIndex(
@@ -156,7 +156,7 @@ function precedeOverdueWaits<Entry extends readonly [OpenWait, Ending]>(endings:
  * A group whose time of settling is unknown follows a message that may have come first, and precedes the timers that it may have beaten.
  * If a timer precedes that message, the message cannot win either way.
  */
-function placeUndated<Entry extends readonly [OpenWait, Ending]>(
+function placeUndated<Entry extends readonly [OpenWait, WaitEnding]>(
   endings: Entry[],
   group: Entry,
   message?: Entry,
@@ -170,11 +170,11 @@ function placeUndated<Entry extends readonly [OpenWait, Ending]>(
   endings.splice(timer < 0 ? position : Math.min(position, timer), 0, group);
 }
 
-export function isTimer([{ step }, { fields }]: readonly [OpenWait, Ending]): boolean {
+export function isTimer([{ step }, { fields }]: readonly [OpenWait, WaitEnding]): boolean {
   return step.kind === "sleep" || fields.state === "timedOut";
 }
 
-function precedes(ending: Ending, other: Ending, overdue: readonly number[]): boolean {
+function precedes(ending: WaitEnding, other: WaitEnding, overdue: readonly number[]): boolean {
   const [a, b] = [ending.fields.message, other.fields.message];
   if (a !== undefined && b !== undefined) {
     if (overtakes(a, b, overdue)) return true;
@@ -184,7 +184,7 @@ function precedes(ending: Ending, other: Ending, overdue: readonly number[]): bo
 }
 
 /** The store numbers the messages in the order of their sends, whatever the senders' clocks say. */
-function messageNumber({ fields }: Ending): number {
+function messageNumber({ fields }: WaitEnding): number {
   return PATHS.numberOf(fields.message?.path ?? "");
 }
 
@@ -199,7 +199,7 @@ export function suspensionFor(waits: readonly Step[]): Suspension {
   };
 }
 
-function endOfSleep(step: Step, now: number): Ending | null {
+function endOfSleep(step: Step, now: number): WaitEnding | null {
   const { dueAt = NEVER } = step;
   // A timeout or message that is pending may have won a race before the backoff was ended.
   const at = isBackoffEnded(step) ? NEVER : dueAt;
@@ -212,10 +212,10 @@ function endsOfReceives<Wait extends OpenWait>(
   log: StepLog,
   path: ByteString | undefined,
   { now, readAt }: WaitConditions,
-): (readonly [Wait, Ending])[] {
+): (readonly [Wait, WaitEnding])[] {
   const first = path === undefined ? null : { ...decodeItem<Message>(path, log.data.get(path) ?? ""), path };
   const number = path === undefined ? 0 : PATHS.numberOf(path);
-  const endings: (readonly [Wait, Ending])[] = [];
+  const endings: (readonly [Wait, WaitEnding])[] = [];
   let taker: Wait | null = null;
   for (const wait of receives) {
     const { dueAt = NEVER, seen = 0 } = wait.step;
@@ -233,7 +233,7 @@ function endsOfReceives<Wait extends OpenWait>(
   return [...endings, [taker, { at, fields: { state: "done", value, message }, consumed: [message.path] }]];
 }
 
-function endOfCall({ step, call }: OpenWait, log: StepLog): Ending | null {
+function endOfCall({ step, call }: OpenWait, log: StepLog): WaitEnding | null {
   if (step.awaitsGroup) return call?.settling?.ending ?? null;
   const id = step.child?.id ?? idempotencyKey(step);
   const [path, resultPath] = [PATHS.outcome(id), PATHS.largeResult(id)];

@@ -42,7 +42,7 @@ export interface ReplaySettings {
   readonly onResume?: () => void;
 }
 
-type Ending =
+type ReplayEnding =
   | { readonly is: "empty" | "reached" | "returned" | "blocked" | "hung" }
   | { readonly is: "thrown"; readonly error: unknown };
 
@@ -75,7 +75,7 @@ class ReplayRun implements DryRun {
   readonly #initial: Replay;
   readonly #called = new Set<ByteString>();
   readonly #added = new Map<StepIdentity, StepPromise<unknown>>();
-  readonly #ending = Promise.withResolvers<Ending>();
+  readonly #ending = Promise.withResolvers<ReplayEnding>();
   #isStopped = false;
   #attempt: Attempt<unknown> | null = null;
   #hangTimer: Scheduled | null = null;
@@ -165,7 +165,7 @@ class ReplayRun implements DryRun {
     return this.#replay.missing === undefined;
   }
 
-  #findingsOf(ending: Ending): Findings {
+  #findingsOf(ending: ReplayEnding): Findings {
     const awaitsAdded = [...this.#added.values()].some(({ isAwaited }) => isAwaited);
     const hasPassedAll = ending.is === "returned" || (ending.is === "blocked" && !awaitsAdded);
     const passed = this.#predecessorsOfCalled();
@@ -181,7 +181,7 @@ class ReplayRun implements DryRun {
     };
   }
 
-  #verdictOf(ending: Ending): Pick<Findings, "verdict" | "reason" | "error"> {
+  #verdictOf(ending: ReplayEnding): Pick<Findings, "verdict" | "reason" | "error"> {
     if (ending.is === "empty") return { verdict: "empty" };
     if (ending.is === "thrown") {
       const { error } = ending;

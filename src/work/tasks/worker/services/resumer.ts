@@ -54,7 +54,7 @@ interface Notice extends StoredNotice {
 }
 
 /** A task that was found claimed. */
-interface Hold {
+interface SeenClaim {
   /** Its oldest notice at that time. */
   readonly witness: StoredNotice;
   readonly timer: Scheduled;
@@ -70,7 +70,7 @@ export class Resumer implements Service {
   /** Each task's notices and cancellation request, by key. It lags behind the store, and is partial during a scan. */
   readonly #notices = new Map<string, Map<ByteString, Notice>>();
   readonly #laterChecks = new Map<string, Scheduled>();
-  readonly #holds = new Map<string, Hold>();
+  readonly #seenClaims = new Map<string, SeenClaim>();
 
   /** @param isRunning whether this worker runs the task's handler, and will call `onReleased` */
   constructor(typeContext: TaskTypeContext, fleet: FleetView, isRunning: (id: string) => boolean) {
@@ -84,10 +84,10 @@ export class Resumer implements Service {
     if (signal.type !== "notice" && signal.type !== "cancellation") return;
     const { id } = signal;
     const { keys } = this.#typeContext;
-    const witness = this.#holds.get(id)?.witness;
+    const witness = this.#seenClaims.get(id)?.witness;
     // An event that was overtaken is missing, so a new creation revision also shows a deletion.
     const isWitnessGone = key === witness?.key && (!exists || createRevision !== witness.createRevision);
-    if (isWitnessGone || !keys.isArrivalNotice(key)) this.#endHold(id);
+    if (isWitnessGone || !keys.isArrivalNotice(key)) this.#forgetClaim(id);
     if (!exists) return this.#forget(id, key);
     const notices = this.#notices.get(id) ?? new Map<ByteString, Notice>();
     const writerGraceMs =
@@ -121,8 +121,8 @@ export class Resumer implements Service {
 
   /** Called when this worker no longer holds a task, whose notices all workers have left alone. */
   onReleased(id: string): void {
-    this.#holds.get(id)?.timer.cancel();
-    this.#holds.delete(id);
+    this.#seenClaims.get(id)?.timer.cancel();
+    this.#seenClaims.delete(id);
     if (this.hasNotices(id)) this.#loop.notify(id);
   }
 
@@ -132,8 +132,8 @@ export class Resumer implements Service {
     this.#notices.clear();
     for (const timer of this.#laterChecks.values()) timer.cancel();
     this.#laterChecks.clear();
-    for (const { timer } of this.#holds.values()) timer.cancel();
-    this.#holds.clear();
+    for (const { timer } of this.#seenClaims.values()) timer.cancel();
+    this.#seenClaims.clear();
   }
 
   close(): void {
@@ -168,7 +168,7 @@ export class Resumer implements Service {
     } else if (task.position === "claimed" || !task.record.hasSteps) {
       // A task without steps keeps its notices, so that its mailbox is deleted when it finishes.
       if (task.position !== "claimed") return false;
-      this.#beginHold(id, oldest);
+      this.#onClaimSeen(id, oldest);
       this.#checkLater(id);
       return false;
     } else {
@@ -179,31 +179,31 @@ export class Resumer implements Service {
     return !(await commit(typeContext, [change], ctx));
   }
 
-  /** Whether a check can be skipped. `onReleased` or the end of the hold then causes another. */
+  /** Whether a check can be skipped. `onReleased` or `#forgetClaim` then causes another. */
   #isLeftToHolder(id: string): boolean {
     if (this.#notices.get(id)?.has(this.#typeContext.keys.cancellation(id)) === true) return false;
-    const hold = this.#holds.get(id);
-    if (hold !== undefined) return (hold.hasSkippedCheck = true);
+    const claim = this.#seenClaims.get(id);
+    if (claim !== undefined) return (claim.hasSkippedCheck = true);
     if (!this.#isRunning(id)) return false;
     this.#checkLater(id);
     return true;
   }
 
   /** @param witness a notice that was known before the read that found the task claimed */
-  #beginHold(id: string, witness: Notice | undefined): void {
+  #onClaimSeen(id: string, witness: Notice | undefined): void {
     if (witness === undefined || this.#notices.get(id)?.get(witness.key)?.createRevision !== witness.createRevision)
       return;
-    const timer = this.#typeContext.store.clock.after(HELD_MS, () => this.#endHold(id));
-    this.#holds.set(id, { witness, timer, hasSkippedCheck: false });
+    const timer = this.#typeContext.store.clock.after(HELD_MS, () => this.#forgetClaim(id));
+    this.#seenClaims.set(id, { witness, timer, hasSkippedCheck: false });
   }
 
-  #endHold(id: string): void {
-    const hold = this.#holds.get(id);
-    if (hold === undefined) return;
-    this.#holds.delete(id);
-    hold.timer.cancel();
+  #forgetClaim(id: string): void {
+    const claim = this.#seenClaims.get(id);
+    if (claim === undefined) return;
+    this.#seenClaims.delete(id);
+    claim.timer.cancel();
     // After the other events of this write, which may delete all notices.
-    if (hold.hasSkippedCheck) this.#typeContext.store.clock.soon(() => this.#loop.notify(id));
+    if (claim.hasSkippedCheck) this.#typeContext.store.clock.soon(() => this.#loop.notify(id));
   }
 
   /** Returns true if the task has changed, and must be checked again. */
