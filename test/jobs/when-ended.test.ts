@@ -149,7 +149,7 @@ scenario(
     await client.sleep(200_000);
     assert.deepEqual(await endings(client), ["missed failed"]);
   },
-  /QUORATE_WHEN_ENDED .*does not know its whenEnded .* upgrade all clients/,
+  /QUORATE_WHEN_ENDED .*does not know its whenEnded .* give all workers the option/,
 );
 
 test("the notices outlast a short absence of the option, and are deleted with a warning after a long one", async () => {

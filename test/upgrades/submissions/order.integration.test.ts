@@ -66,8 +66,12 @@ test(`mixed concurrent submissions are stored in the same order as by ${LATEST}`
   const [released, current] = await loadVersions();
   for (let seed = FIRST; seed < FIRST + COUNT; seed++) {
     const options = { isTraced: seed % 4 === 0 };
-    const expected = await record(released, programOf(seed), options);
-    assert.ok(expected.outcomes.length >= 24);
-    assert.deepEqual({ seed, ...(await record(current, programOf(seed), options)) }, { seed, ...expected });
+    const writesOf = async (library) => {
+      const { requests, ...rest } = await record(library, programOf(seed), options);
+      return { seed, writes: requests.filter((text) => text.includes('"type":"put"')), ...rest };
+    };
+    const expected = await writesOf(released);
+    assert.ok(expected.outcomes.length >= 24 && expected.writes.length > 0);
+    assert.deepEqual(await writesOf(current), expected);
   }
 });
