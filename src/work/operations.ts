@@ -3,9 +3,6 @@
  * plain data, so that a front end only parses its input and presents the result.
  */
 
-export { isAsShown } from "./operations/as-shown.ts";
-export type { CancelAllOptions } from "./operations/bulk-cancel.ts";
-export type { TaskPurgeOptions } from "./operations/bulk-remove.ts";
 export {
   asEncrypted,
   decryptBytes,
@@ -50,8 +47,7 @@ export {
 export { type Affected, affectedBy, type EndingAction } from "./operations/views/affected.ts";
 export { type QueueRow, queueRow, type TaskTypeRow, typeRow } from "./operations/views/counts.ts";
 export { countFiltered, type FilteredCounts, pageToCount } from "./operations/views/filtered-counts.ts";
-export { readHeldByOf } from "./operations/views/hold.ts";
-export { heldBySentence, type SentencePart } from "./operations/views/hold-sentence.ts";
+export { heldBySentence, type SentencePart } from "./operations/views/held-by-sentence.ts";
 export {
   readKeyBacklogs,
   type TaskKeyFilter,
@@ -78,4 +74,8 @@ export { readWorkers, type WorkerStatus } from "./operations/views/workers.ts";
 export type { SettingsView } from "./tasks/admin/listing/settings-view.ts";
 export { readGroupStatuses } from "./tasks/admin/listing/timeline.ts";
 export type { TaskRetryOptions } from "./tasks/admin/repair/retry.ts";
+export { isAsShown } from "./tasks/bulk/as-shown.ts";
+export type { CancelAllOptions } from "./tasks/bulk/cancel.ts";
+export type { TaskPurgeOptions } from "./tasks/bulk/remove.ts";
 export { isUndecoded } from "./tasks/store/value-envelope.ts";
+export { readHeldByOf } from "./tasks/views/held-by.ts";

@@ -10,17 +10,17 @@ import { checkFilter, FILTER, type TaskFilter } from "../tasks/admin/listing/fil
 import { readFailedTasks } from "../tasks/admin/repair/failed-task.ts";
 import { warnIfRefused } from "../tasks/admin/repair/retried-children.ts";
 import { readLinks } from "../tasks/admin/repair/task-links.ts";
+import { type Shown, type TaskVersion, versionOf } from "../tasks/bulk/as-shown.ts";
+import { cancelSelected } from "../tasks/bulk/cancel.ts";
+import { removeAll, removeFailed } from "../tasks/bulk/remove.ts";
+import { retryFailed, retrySelected } from "../tasks/bulk/retry.ts";
+import { linksOf } from "../tasks/bulk/retry-order.ts";
+import { type Selection, selectorOf } from "../tasks/bulk/selection.ts";
 import type { Wording } from "../tasks/format/advice.ts";
 import { taskUnknown } from "../tasks/format/errors.ts";
 import type { TaskReference } from "../tasks/format/task/record.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
-import { type Shown, type TaskVersion, versionOf } from "./as-shown.ts";
-import { cancelSelected } from "./bulk-cancel.ts";
-import { removeAll, removeFailed } from "./bulk-remove.ts";
-import { retryFailed, retrySelected } from "./bulk-retry.ts";
 import type { Operator } from "./operator.ts";
-import { linksOf } from "./retry-order.ts";
-import { type Selection, selectorOf } from "./selection.ts";
 
 /** @throws QuorateError `TASK_UNKNOWN` */
 export async function readVersion({ type, id }: TaskReference, { q, call }: Operator): Promise<TaskVersion> {

@@ -2,7 +2,7 @@
 import type { Mutant } from "../mutant.ts";
 
 const tasks = "src/work/tasks";
-const BULK_CANCEL = "src/work/operations/bulk-cancel.ts";
+const BULK_CANCEL = "src/work/tasks/bulk/cancel.ts";
 const common = { module: "work", engine: "any", profile: "steps" } as const;
 
 export const steps: readonly Mutant[] = [

@@ -2,8 +2,8 @@
  * Limits an action to what an operator has seen. A view has the store's revision as `asOf`, and the action passes it
  * back. What was created or has finished after that revision was not confirmed, so the action leaves it alone.
  */
-import { isUnfinished } from "../tasks/admin/listing/filter.ts";
-import type { StoredTask, TaskState } from "../tasks/format/stage.ts";
+import { isUnfinished } from "../admin/listing/filter.ts";
+import type { StoredTask, TaskState } from "../format/stage.ts";
 
 export interface Shown {
   readonly state: TaskState;

@@ -1,9 +1,9 @@
 /** Counts the tasks that a bulk retry skips because nothing says whether they keep their checkpoints, and reports them at its end. */
-import { logOf } from "../../shared/arguments/warning.ts";
-import { wordingOf } from "../tasks/admin/changes/client-wording.ts";
-import type { FailedTask } from "../tasks/admin/repair/failed-task.ts";
-import { AS_CODE, type Wording } from "../tasks/format/advice.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+import { logOf } from "../../../shared/arguments/warning.ts";
+import { wordingOf } from "../admin/changes/client-wording.ts";
+import type { FailedTask } from "../admin/repair/failed-task.ts";
+import { AS_CODE, type Wording } from "../format/advice.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
 const MAX_LISTED = 5;
 

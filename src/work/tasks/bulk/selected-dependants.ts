@@ -1,12 +1,12 @@
 /** Finds the selected tasks that wait for dependencies, which a cancellation has to order. */
-import type { OperationContext } from "../../client/context/operation-context.ts";
-import { hasKeys } from "../../client/kv/list-names.ts";
-import type { Search } from "../tasks/admin/listing/filter.ts";
-import { labelSource } from "../tasks/admin/listing/label-index.ts";
-import { scanRange } from "../tasks/admin/listing/record-scan.ts";
-import { indexSource } from "../tasks/admin/listing/sources.ts";
-import type { TaskReference } from "../tasks/format/task/record.ts";
-import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { hasKeys } from "../../../client/kv/list-names.ts";
+import type { Search } from "../admin/listing/filter.ts";
+import { labelSource } from "../admin/listing/label-index.ts";
+import { scanRange } from "../admin/listing/record-scan.ts";
+import { indexSource } from "../admin/listing/sources.ts";
+import type { TaskReference } from "../format/task/record.ts";
+import { readTasks, TASKS_PER_CHANGE } from "../store/stored-task.ts";
 import { type BulkTotals, matching, type SelectedType, type Selection } from "./selection.ts";
 
 /** Returns all of them, or at least as many of the newest as the limit allows to change. */

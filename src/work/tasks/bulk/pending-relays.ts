@@ -1,37 +1,37 @@
 /**
  * Lets a bulk cancellation or purge take the submissions of `tx.submit` that a relay has yet to make; see
- * `../tasks/submit/relay.ts`. The filter is tested on the task that the relay would submit. A relay submits nothing
+ * `../submit/relay.ts`. The filter is tested on the task that the relay would submit. A relay submits nothing
  * once it is cancelled or deleted, so a search that follows finds the tasks of all others.
  *
  * The caller does not run the relays instead: that can need the type's encryption key, and capacity in its queue.
  */
 
-import { parseStoredText } from "../../client/codec/serialize.ts";
-import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
-import { readKeys } from "../../client/kv/multi-read.ts";
-import { keyPart } from "../../client/kv/names.ts";
-import { comparison, rangeRequest } from "../../client/kv/requests.ts";
-import type { KeyValue } from "../../shared/wire/kv.ts";
-import { batchesOf } from "../storage/bulk.ts";
-import { cancelTasks } from "../tasks/admin/changes/cancel.ts";
-import { removal } from "../tasks/admin/changes/remove.ts";
-import { isUnfinished, isWithin, type Search, STATES } from "../tasks/admin/listing/filter.ts";
-import { scanTasks } from "../tasks/admin/listing/list.ts";
-import { scanRange } from "../tasks/admin/listing/record-scan.ts";
-import { indexSource, taskOfMessage } from "../tasks/admin/listing/sources.ts";
-import { STATE_OF, type StoredTask, type TaskStage } from "../tasks/format/stage.ts";
-import { isRecordOf } from "../tasks/format/task/format.ts";
-import { encodeLimitKey } from "../tasks/format/task/keys.ts";
-import type { OpenRecord } from "../tasks/format/task/record.ts";
-import { isReceipt, isSubmittingType, recipientTypeOf, submittingTypeOf } from "../tasks/format/task/sending-task.ts";
-import { decodeMarker, holdsKey } from "../tasks/format/unique-marker.ts";
-import { readRecords } from "../tasks/store/dependencies.ts";
-import { readOpenHistory } from "../tasks/store/history.ts";
-import type { SubmitOptions } from "../tasks/store/options/options.ts";
-import { changeTasks, TASKS_PER_CHANGE, type TaskChange } from "../tasks/store/stored-task.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
-import { uniqueLookups } from "../tasks/store/unique-lookups.ts";
-import type { RelayInput } from "../tasks/submit/relay.ts";
+import { parseStoredText } from "../../../client/codec/serialize.ts";
+import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import { readKeys } from "../../../client/kv/multi-read.ts";
+import { keyPart } from "../../../client/kv/names.ts";
+import { comparison, rangeRequest } from "../../../client/kv/requests.ts";
+import type { KeyValue } from "../../../shared/wire/kv.ts";
+import { batchesOf } from "../../storage/bulk.ts";
+import { cancelTasks } from "../admin/changes/cancel.ts";
+import { removal } from "../admin/changes/remove.ts";
+import { isUnfinished, isWithin, type Search, STATES } from "../admin/listing/filter.ts";
+import { scanTasks } from "../admin/listing/list.ts";
+import { scanRange } from "../admin/listing/record-scan.ts";
+import { indexSource, taskOfMessage } from "../admin/listing/sources.ts";
+import { STATE_OF, type StoredTask, type TaskStage } from "../format/stage.ts";
+import { isRecordOf } from "../format/task/format.ts";
+import { encodeLimitKey } from "../format/task/keys.ts";
+import type { OpenRecord } from "../format/task/record.ts";
+import { isReceipt, isSubmittingType, recipientTypeOf, submittingTypeOf } from "../format/task/sending-task.ts";
+import { decodeMarker, holdsKey } from "../format/unique-marker.ts";
+import { readRecords } from "../store/dependencies.ts";
+import { readOpenHistory } from "../store/history.ts";
+import type { SubmitOptions } from "../store/options/options.ts";
+import { changeTasks, TASKS_PER_CHANGE, type TaskChange } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
+import { uniqueLookups } from "../store/unique-lookups.ts";
+import type { RelayInput } from "../submit/relay.ts";
 import type { BulkTotals } from "./selection.ts";
 
 interface PendingRelay {

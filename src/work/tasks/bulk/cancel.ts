@@ -10,28 +10,27 @@
  * Steps 2 and 3 cancel a page at a time, but set aside children and running tasks until their end. Those are then
  * cancelled after their selected ancestors, which in most cases have cancelled them already.
  */
-import type { CallOptions } from "../../client/connection/store.ts";
-import { OperationContext } from "../../client/context/operation-context.ts";
-import { rangeRequest } from "../../client/kv/requests.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import { OperationContext } from "../../../client/context/operation-context.ts";
+import { rangeRequest } from "../../../client/kv/requests.ts";
 import {
   dependantsFirst,
   type OpenLinkKind,
   parentsFirst,
   type ReadLinks,
   type Round,
-} from "../../shared/task-order/rounds.ts";
-import type { BulkOptions } from "../storage/bulk.ts";
-import { completeRequested } from "../tasks/admin/changes/cancel.ts";
-import { checkFilter, isUnfinished, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
-import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "../tasks/admin/repair/cancel-descendants.ts";
-import { readLinks } from "../tasks/admin/repair/task-links.ts";
-import type { StoredTask, TaskState } from "../tasks/format/stage.ts";
-import { memberOf } from "../tasks/format/task/group-format.ts";
-import type { TaskReference } from "../tasks/format/task/record.ts";
-import { hasOpenCall, ifOnlyWaiting } from "../tasks/store/steps/idle-runs.ts";
-import { TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
-import { type Scope, startBulk } from "./bulk-start.ts";
+} from "../../../shared/task-order/rounds.ts";
+import type { BulkOptions } from "../../storage/bulk.ts";
+import { completeRequested } from "../admin/changes/cancel.ts";
+import { checkFilter, isUnfinished, STATES, type TaskScanOptions } from "../admin/listing/filter.ts";
+import { CANCEL, cancelAllFailed, cancelAllWithDescendants } from "../admin/repair/cancel-descendants.ts";
+import { readLinks } from "../admin/repair/task-links.ts";
+import type { StoredTask, TaskState } from "../format/stage.ts";
+import { memberOf } from "../format/task/group-format.ts";
+import type { TaskReference } from "../format/task/record.ts";
+import { hasOpenCall, ifOnlyWaiting } from "../store/steps/idle-runs.ts";
+import { TASKS_PER_CHANGE } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import { selectedDependants } from "./selected-dependants.ts";
 import {
   BulkTotals,
@@ -44,6 +43,7 @@ import {
   selectorOf,
   specFor,
 } from "./selection.ts";
+import { type Scope, startBulk } from "./start.ts";
 
 /** Options of `TaskType.cancelAll`. */
 export interface CancelAllOptions extends BulkOptions, Omit<TaskScanOptions, "state"> {

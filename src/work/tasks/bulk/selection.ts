@@ -3,12 +3,12 @@
  * finds candidates, and `Select` tests each before its write. Tasks submitted after the call began are left out.
  */
 
-import type { CallOptions } from "../../client/connection/store.ts";
-import type { OperationContext } from "../../client/context/operation-context.ts";
-import type { Spec } from "../../shared/arguments/check.ts";
-import * as is from "../../shared/arguments/rules.ts";
-import { BULK, type BulkOptions, batchesOf, oneOrMore } from "../storage/bulk.ts";
-import { countTasks } from "../tasks/admin/listing/counts.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import type { Spec } from "../../../shared/arguments/check.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import { BULK, type BulkOptions, batchesOf, oneOrMore } from "../../storage/bulk.ts";
+import { countTasks } from "../admin/listing/counts.ts";
 import {
   isUnfinished,
   isUnindexed,
@@ -16,16 +16,16 @@ import {
   type Search,
   selectionOf,
   type TaskScanOptions,
-} from "../tasks/admin/listing/filter.ts";
-import { labelSource } from "../tasks/admin/listing/label-index.ts";
-import { scanTasks } from "../tasks/admin/listing/list.ts";
-import { Matcher } from "../tasks/admin/listing/match.ts";
-import { scanRange } from "../tasks/admin/listing/record-scan.ts";
-import { sourcesOf } from "../tasks/admin/listing/sources.ts";
-import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "../tasks/format/stage.ts";
-import { isSubmittingType } from "../tasks/format/task/sending-task.ts";
-import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+} from "../admin/listing/filter.ts";
+import { labelSource } from "../admin/listing/label-index.ts";
+import { scanTasks } from "../admin/listing/list.ts";
+import { Matcher } from "../admin/listing/match.ts";
+import { scanRange } from "../admin/listing/record-scan.ts";
+import { sourcesOf } from "../admin/listing/sources.ts";
+import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "../format/stage.ts";
+import { isSubmittingType } from "../format/task/sending-task.ts";
+import { readTasks, TASKS_PER_CHANGE } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import { isAsShown, type Shown, versionOf } from "./as-shown.ts";
 
 /** Options that select the tasks for `retryFailed` and `removeFailed`. `state` and `stage` can only be `failed`. */

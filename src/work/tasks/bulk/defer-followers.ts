@@ -1,10 +1,10 @@
 /** Keeps the endings of tasks that are being erased from getting followers, until the purge has deleted their notices. */
-import type { Store } from "../../client/connection/store.ts";
-import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
-import { typesWith } from "../tasks/admin/changes/ending-notices.ts";
-import { deferralOp } from "../tasks/format/notice-writes.ts";
-import type { TaskLabels } from "../tasks/format/task/labels.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+import type { Store } from "../../../client/connection/store.ts";
+import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import { typesWith } from "../admin/changes/ending-notices.ts";
+import { deferralOp } from "../format/notice-writes.ts";
+import type { TaskLabels } from "../format/task/labels.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** How much longer than its wait an erasure may take. If it fails or its client stops, the followers come after that. */
 const MARGIN_MS = 600_000;

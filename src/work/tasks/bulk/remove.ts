@@ -1,19 +1,18 @@
 /** Deletes the selected tasks, in one type or in several, together with the messages of `tx.send` to them. */
 
-import type { CallOptions } from "../../client/connection/store.ts";
-import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import { rangeRequest } from "../../client/kv/requests.ts";
-import { badValue } from "../../shared/arguments/check.ts";
-import type { BulkOptions } from "../storage/bulk.ts";
-import { removeNotices } from "../tasks/admin/changes/ending-notices.ts";
-import { removal, removeMessagesTo, warnOfKeptMessages } from "../tasks/admin/changes/remove.ts";
-import { checkFilter, STATES, type TaskScanOptions } from "../tasks/admin/listing/filter.ts";
-import { labelSource } from "../tasks/admin/listing/label-index.ts";
-import type { TaskState } from "../tasks/format/stage.ts";
-import { deleteStaleLabels } from "../tasks/legacy/stale-labels.ts";
-import { changeTasks, type TaskChange } from "../tasks/store/stored-task.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
-import { type Scope, startBulk } from "./bulk-start.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
+import { rangeRequest } from "../../../client/kv/requests.ts";
+import { badValue } from "../../../shared/arguments/check.ts";
+import type { BulkOptions } from "../../storage/bulk.ts";
+import { removeNotices } from "../admin/changes/ending-notices.ts";
+import { removal, removeMessagesTo, warnOfKeptMessages } from "../admin/changes/remove.ts";
+import { checkFilter, STATES, type TaskScanOptions } from "../admin/listing/filter.ts";
+import { labelSource } from "../admin/listing/label-index.ts";
+import type { TaskState } from "../format/stage.ts";
+import { deleteStaleLabels } from "../legacy/stale-labels.ts";
+import { changeTasks, type TaskChange } from "../store/stored-task.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import {
   BulkTotals,
   changeCandidates,
@@ -24,6 +23,7 @@ import {
   selectorOf,
   specFor,
 } from "./selection.ts";
+import { type Scope, startBulk } from "./start.ts";
 
 /** Options of `TaskType.purge`. */
 export interface TaskPurgeOptions extends BulkOptions, Omit<TaskScanOptions, "state"> {

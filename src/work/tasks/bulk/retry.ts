@@ -5,17 +5,17 @@
  * matters, so all the others are listed first.
  */
 
-import type { CallOptions } from "../../client/connection/store.ts";
-import { OperationContext } from "../../client/context/operation-context.ts";
-import * as is from "../../shared/arguments/rules.ts";
-import { nameOf } from "../../shared/task-order/rounds.ts";
-import { checkFilter } from "../tasks/admin/listing/filter.ts";
-import { AbandonedChildren } from "../tasks/admin/repair/abandoned-children.ts";
-import type { FailedTask } from "../tasks/admin/repair/failed-task.ts";
-import { warnIfRefused } from "../tasks/admin/repair/retried-children.ts";
-import { RETRY, resubmit, type TaskRetryOptions } from "../tasks/admin/repair/retry.ts";
-import type { Wording } from "../tasks/format/advice.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+import type { CallOptions } from "../../../client/connection/store.ts";
+import { OperationContext } from "../../../client/context/operation-context.ts";
+import * as is from "../../../shared/arguments/rules.ts";
+import { nameOf } from "../../../shared/task-order/rounds.ts";
+import { checkFilter } from "../admin/listing/filter.ts";
+import { AbandonedChildren } from "../admin/repair/abandoned-children.ts";
+import type { FailedTask } from "../admin/repair/failed-task.ts";
+import { warnIfRefused } from "../admin/repair/retried-children.ts";
+import { RETRY, resubmit, type TaskRetryOptions } from "../admin/repair/retry.ts";
+import type { Wording } from "../format/advice.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import { inRetryOrder, readSelected, type TypedTask } from "./retry-order.ts";
 import { BulkTotals, type FailedTasksOptions, pages, type Selection, selectorOf, specFor } from "./selection.ts";
 import { SkippedCheckpoints } from "./skipped-checkpoints.ts";

@@ -1,12 +1,12 @@
 /** The order in which failed tasks are retried: that of their submission, and each after its dependencies. */
-import type { OperationContext } from "../../client/context/operation-context.ts";
-import { readKeys } from "../../client/kv/multi-read.ts";
-import { getOp } from "../../client/kv/requests.ts";
-import { bySubmission } from "../../shared/task-order/batches.ts";
-import { nameOf, type TaskLinks } from "../../shared/task-order/rounds.ts";
-import { batchesOf } from "../storage/bulk.ts";
-import { type FailedTask, readFailedTasks } from "../tasks/admin/repair/failed-task.ts";
-import { TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { readKeys } from "../../../client/kv/multi-read.ts";
+import { getOp } from "../../../client/kv/requests.ts";
+import { bySubmission } from "../../../shared/task-order/batches.ts";
+import { nameOf, type TaskLinks } from "../../../shared/task-order/rounds.ts";
+import { batchesOf } from "../../storage/bulk.ts";
+import { type FailedTask, readFailedTasks } from "../admin/repair/failed-task.ts";
+import { TASKS_PER_CHANGE } from "../store/stored-task.ts";
 import type { SelectedType } from "./selection.ts";
 
 /** etcd allows 128 operations in a transaction. */

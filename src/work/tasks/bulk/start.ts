@@ -1,13 +1,13 @@
 /** What precedes a bulk cancellation or removal: the inbox, the copies of error texts, and the relays. */
 
-import type { Store } from "../../client/connection/store.ts";
-import type { OperationContext } from "../../client/context/operation-context.ts";
-import { moveInbox } from "../storage/move-inbox.ts";
-import { typesWithCandidates } from "../tasks/admin/listing/candidate-types.ts";
-import { isUnfinished } from "../tasks/admin/listing/filter.ts";
-import { sendingTypeOf } from "../tasks/format/task/sending-task.ts";
-import { removeAllErrorTexts } from "../tasks/legacy/error-texts.ts";
-import type { TaskTypeContext } from "../tasks/store/type-context.ts";
+import type { Store } from "../../../client/connection/store.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { moveInbox } from "../../storage/move-inbox.ts";
+import { typesWithCandidates } from "../admin/listing/candidate-types.ts";
+import { isUnfinished } from "../admin/listing/filter.ts";
+import { sendingTypeOf } from "../format/task/sending-task.ts";
+import { removeAllErrorTexts } from "../legacy/error-texts.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 import { relaysOf, withdrawRelays } from "./pending-relays.ts";
 import { BulkTotals, type Selection } from "./selection.ts";
 
