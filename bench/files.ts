@@ -11,7 +11,7 @@ import { mkdtemp, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parseArgs, promisify } from "node:util";
-import { start } from "../src/client/api/start.ts";
+import { start } from "../src/api/start.ts";
 import { openStorage } from "../test/backends/files/context.ts";
 import { freeUrl } from "../test/support/ports.ts";
 import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";

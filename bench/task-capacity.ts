@@ -3,7 +3,7 @@
  * Run it with `node bench/task-capacity.ts [OLD_SPACE_MIB...]`.
  */
 import assert from "node:assert/strict";
-import { connect } from "../src/client/api/connect.ts";
+import { connect } from "../src/api/connect.ts";
 import { hasCode } from "../src/client/context/operation-context.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { eventually } from "../test/support/eventually.ts";

@@ -10,7 +10,7 @@
  * coordinator's cost. Runs alternate between the variants, and the median is reported.
  */
 import { parseArgs } from "node:util";
-import { connect } from "../src/client/api/connect.ts";
+import { connect } from "../src/api/connect.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { MARIADB, MariadbServer } from "../test/support/mariadb-server.ts";
 import { POSTGRES, PostgresServer } from "../test/support/postgres-server.ts";

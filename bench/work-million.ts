@@ -9,7 +9,7 @@
  * exits with code 1 if a rate on the large queue is more than 20% below that on the small one.
  */
 import { parseArgs } from "node:util";
-import { connect } from "../src/client/api/connect.ts";
+import { connect } from "../src/api/connect.ts";
 import { byteStringOf } from "../src/client/kv/codec.ts";
 import { OrderedIds } from "../src/client/kv/ordered-ids.ts";
 import { putOp } from "../src/client/kv/requests.ts";

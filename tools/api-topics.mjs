@@ -6,8 +6,8 @@ const GROUPED = ["quorate", "quorate/core"];
 
 /** The topics in their order, each with the files or directories of src/ that declare it. The longest match applies. */
 const TOPICS = {
-  "Starting and connecting": ["client/api", "client/connection", "server", "environment"],
-  "Tasks and workers": ["work", "client/context/snooze", "client/context/unavailable", "client/api/worker-module"],
+  "Starting and connecting": ["api", "embedded", "client/connection", "server", "environment"],
+  "Tasks and workers": ["work", "client/context/snooze", "client/context/unavailable", "api/worker-module"],
   "Durable steps": [
     "format/steps",
     "store/options/error-",

@@ -93,7 +93,7 @@ const RULE_DESCRIPTIONS = {
   "peer-package": "import only the types of a peer dependency, and load its code with loadPeer",
   unresolved: "the import cannot be resolved",
   "to-test": "shipped code must not import test code",
-  "client-to-server": "of the shipped client code, only client/api may import the server",
+  "client-to-server": "of the shipped client code, only api may import the server",
   "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_LAYERS in tools/layers.mjs",
   "queue-folders": "a folder of queue/ may import only from earlier ones; see QUEUE_FOLDERS in tools/layers.mjs",
   "work-entries": "a front end may import only WORK_ENTRIES of tools/layers.mjs; add its logic to work/operations/",

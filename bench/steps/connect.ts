@@ -1,6 +1,6 @@
+import { connect } from "../../src/api/connect.ts";
+import type { Quorate } from "../../src/api/quorate.ts";
 import { connect as connectToPostgres } from "../../src/backends/postgres/index.ts";
-import { connect } from "../../src/client/api/connect.ts";
-import type { Quorate } from "../../src/client/api/quorate.ts";
 import { CONNECT_OPTIONS } from "../postgres/subjects.ts";
 
 /** @param address a PostgreSQL URL, or a member's endpoint */

@@ -1,7 +1,7 @@
 /** Methods of writing the same row or key to several stores. Each benchmark loop has its own row. */
 import type { Pool as MysqlPool } from "mysql2/promise";
 import type pg from "pg";
-import type { Quorate } from "../../src/client/api/quorate.ts";
+import type { Quorate } from "../../src/api/quorate.ts";
 import { mariadb } from "../../src/transactions/databases/mariadb/mariadb.ts";
 import { postgres } from "../../src/transactions/databases/postgres/postgres.ts";
 import type { GlobalTransaction } from "../../src/transactions/global-transaction.ts";

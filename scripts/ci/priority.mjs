@@ -16,10 +16,12 @@ const DRIVERS = ["consul", "kafka", "kubernetes", "postgres", "rabbitmq", "redis
  * A subfolder comes after its parent, and replaces its entry.
  */
 export const SUBJECTS = {
-  ...Object.fromEntries(DRIVERS.map((name) => [`backends/${name}`, [`src/backends/${name}`, "src/client/drivers"]])),
+  ...Object.fromEntries(
+    DRIVERS.map((name) => [`backends/${name}`, [`src/backends/${name}`, "src/brokers", "src/client/drivers"]]),
+  ),
   ...Object.fromEntries(["file-sets", "files", "hdfs", "s3"].map((name) => [`backends/${name}`, FILES])),
   "backends/cli": ["src/cli", "src/client/drivers"],
-  "backends/conformance": ["src/client/coordination", "src/client/drivers"],
+  "backends/conformance": ["src/brokers", "src/client/coordination", "src/client/drivers"],
   "backends/credentials": ["src/backends", "src/client/connection"],
   "backends/messages": ["src/work"],
   "backends/behaviour": [...inClient("coordination", "discovery", "kv", "session"), "src/transactions", "src/work"],
@@ -45,7 +47,7 @@ export const SUBJECTS = {
   messaging: ["src/work"],
   server: ["deploy", "src/cli/backup", "src/cli/move", "src/cli/serve", "src/server/member"],
   "server/chaos": [...REPLICATION, "src/client/session"],
-  "server/embedded": ["src/client/api", "src/server/member"],
+  "server/embedded": ["src/api", "src/embedded", "src/server/member"],
   "server/fuzz": ["src/server/peers", "src/server/persistence", "src/shared/grpc", "src/shared/wire"],
   "server/storage": ["src/server/persistence", "src/shared/direct-io", "src/shared/node"],
   "server/transport": ["src/server/peers"],

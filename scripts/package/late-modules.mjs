@@ -11,7 +11,7 @@ export const LATE_MODULES = new Set([
   "src/client/discovery/dns/reply.ts",
   "src/client/files/node/directory.ts",
   "src/server/member/member.ts",
-  "src/server/member/sharing/shared-store.ts",
+  "src/embedded/shared-store.ts",
   "src/server/member/thread/worker-script.ts",
   "src/server/member/tls/self-signed.ts",
   "src/shared/node/certificates.ts",

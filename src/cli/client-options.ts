@@ -1,7 +1,7 @@
 /** Sets up a client subcommand: connects according to its options, and prints in the requested output format. */
 
 import type { Command } from "commander";
-import type { Quorate } from "../client/api/quorate.ts";
+import type { Quorate } from "../api/quorate.ts";
 import type { CallOptions } from "../client/connection/store.ts";
 import { hasCode } from "../client/context/operation-context.ts";
 import { type Classes, registryOf } from "../shared/arguments/classes.ts";
@@ -109,15 +109,15 @@ export async function openQuorate(
     return await connectPostgres(connection.postgres, { ...client, ...(signal && { signal }) });
   }
   if (connection.dataDir === undefined) {
-    const { connect } = await import("../client/api/connect.ts");
+    const { connect } = await import("../api/connect.ts");
     return await connect(
       connection.endpoints.map(({ text }) => text),
       { ...storeOptions(connection), ...client, ...(signal === undefined ? {} : { signal }) },
     );
   }
   const { attach } = await import("./client/data-dir.ts");
-  const { storeFilesIn } = await import("../client/api/local-files.ts");
-  const library = await import("../client/api/quorate.ts");
+  const { storeFilesIn } = await import("../api/local-files.ts");
+  const library = await import("../api/quorate.ts");
   const store = await attach(connection.dataDir, connection, signal);
   storeFilesIn(store.dataDir, store);
   return new library.Quorate(store, client);

@@ -1,4 +1,4 @@
-import type { Quorate } from "../client/api/quorate.ts";
+import type { Quorate } from "../api/quorate.ts";
 import { progressOf } from "../client/connection/progress-monitor.ts";
 import type { ConsulLibrary } from "./template/backend.ts";
 

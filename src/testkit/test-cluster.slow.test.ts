@@ -1,7 +1,7 @@
 /** Tests of the test cluster, written the way an application's tests would use it. */
 import assert from "node:assert/strict";
 import { mock, suite, test } from "node:test";
-import type { Quorate } from "../client/api/quorate.ts";
+import type { Quorate } from "../api/quorate.ts";
 import { testCluster } from "./index.ts";
 
 /** A sample application: works while it holds the lock, and logs why it stopped. */

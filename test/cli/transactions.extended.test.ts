@@ -4,8 +4,8 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { connect } from "../../src/client/api/connect.ts";
-import type { Quorate } from "../../src/client/api/quorate.ts";
+import { connect } from "../../src/api/connect.ts";
+import type { Quorate } from "../../src/api/quorate.ts";
 import { MemoryDatabase, MemoryParticipant } from "../../src/transactions/testing/memory-participant.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";

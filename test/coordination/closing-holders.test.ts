@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import type { CoordinationClient } from "../../src/client/coordination/interfaces.ts";
 import { Outcome } from "../../src/client/coordination/testing/participants.ts";
 import { FakeWorld, sleep } from "../../src/client/drivers/testing/fake-backend.ts";

@@ -1,7 +1,7 @@
 /** The option `retryOnOutage` of `keepLeading`, on a store and on a driver, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { FakeWorld, sleep } from "../../src/client/drivers/testing/fake-backend.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { logOf } from "../../src/shared/arguments/warning.ts";

@@ -1,6 +1,6 @@
 /** Processes that divide the partitions "rooms" on an in-memory store, in virtual time. */
 import { once } from "node:events";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { readOwnership } from "../../src/client/coordination/partitions/ownership.ts";
 import { Participants } from "../../src/client/coordination/testing/participants.ts";
 

@@ -1,7 +1,7 @@
 /** Counts the requests of 30 processes that divide partitions, on an in-memory store. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 
 const PROCESSES = 30;

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { once } from "node:events";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { Participants } from "../../src/client/coordination/testing/participants.ts";
 import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 

@@ -97,7 +97,7 @@ describe("the client on etcd", { skip: missingTarget("etcd"), timeout: 600_000 }
     describe(`a ${kind}`, () => {
       const suite = new MessageSuite(kind, {
         name: "etcd",
-        module: new URL("../../src/client/api/connect.ts", import.meta.url),
+        module: new URL("../../src/api/connect.ts", import.meta.url),
         start: async () => ({ port, address: addressOf, restart: assert.fail, stop: async () => undefined }),
       });
       delivery(suite);

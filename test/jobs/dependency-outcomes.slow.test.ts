@@ -1,7 +1,7 @@
 /** A dependant gets the outcomes of dependencies that have expired, and its copies of them do not outlast it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, putOp, rangeRequest } from "../../src/client/kv/requests.ts";
 import { footprintOf } from "../../src/client/session/write-footprint.ts";

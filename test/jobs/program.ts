@@ -1,5 +1,5 @@
 /** Creates simulated client processes in a `MemoryWorld`, each with its own `Quorate`. */
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import type { MemoryClient, MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 
 export interface TestClient extends MemoryClient {

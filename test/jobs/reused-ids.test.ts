@@ -1,7 +1,7 @@
 /** A caller that is already waiting gets its own task's outcome or an error, and never that of a later task with its ID. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 
 /** Runs the task "March" while its caller is frozen. Returns what the caller gets after `meanwhile`. */

@@ -1,7 +1,7 @@
 /** A task that crashes its workers late does not use up the attempts of the tasks beside it. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 
 function setUp() {

@@ -1,7 +1,7 @@
 /** `submitAll` has a write path of its own, which must behave like concurrent calls of `submit`. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../src/client/kv/requests.ts";
 

@@ -1,7 +1,7 @@
 /** Prefetched work does not hold the event loop, however many handlers run. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 
 const COUNT = 40;

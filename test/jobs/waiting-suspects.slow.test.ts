@@ -1,7 +1,7 @@
 /** Interrupted work that waits for a long last attempt does not stop new work, and is neither lost nor repeated. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { SharedLimit } from "../../src/work/handlers/shared-limit.ts";
 

@@ -4,7 +4,7 @@ import { spawnSync } from "node:child_process";
 import { test } from "node:test";
 
 const PROGRAM = `
-import { Quorate } from "./src/client/api/quorate.ts";
+import { Quorate } from "./src/api/quorate.ts";
 import { nodeClock } from "./src/shared/node/clock.ts";
 import { nodeRandom } from "./src/shared/node/random.ts";
 import { MemoryServer } from "./src/client/connection/testing/memory-server.ts";

@@ -50,7 +50,7 @@ test("the index links to every page, and every primitive appears in the manual",
     [],
   );
   const methods = /^ {2}(\w+)\(.*\): (?!Promise|AsyncIterable|Guard)\w+/gm;
-  const recipes = [...read("src/client/api/quorate.ts").matchAll(methods)].map(([, name]) => name ?? "");
+  const recipes = [...read("src/api/quorate.ts").matchAll(methods)].map(([, name]) => name ?? "");
   assert.ok(recipes.length > 15, `only ${recipes.length} recipes were found`);
   const all = pages.map((page) => read(`docs/${page}`)).join("\n");
   const missing = recipes.filter((name) => !all.includes(`.${name}(`));

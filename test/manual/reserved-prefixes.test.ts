@@ -30,9 +30,12 @@ const NOT_PREFIXES = [
 ];
 
 /** Other backends have their own layouts. PostgreSQL stores the same keys as Quorate and etcd. */
-const sources = globSync(["src/{client,work,transactions,backends}/**/*.ts", "src/integrations/merging/replica.ts"], {
-  cwd: root,
-})
+const sources = globSync(
+  ["src/{api,brokers,client,work,transactions,backends}/**/*.ts", "src/integrations/merging/replica.ts"],
+  {
+    cwd: root,
+  },
+)
   .filter((file) => !/\.test\.ts$|\/testing\/|\/backends\/(?!postgres\/)/.test(file))
   .map((file) => ({ file, code: read(file).replace(/^ *(\/\*|\*|\/\/).*|from ".*"/gm, "") }));
 

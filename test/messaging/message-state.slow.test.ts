@@ -1,8 +1,8 @@
 /** A message's state after events that do not come from the store. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { BrokerMessage } from "../../src/brokers/message.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
-import { BrokerMessage } from "../../src/client/drivers/messages/message.ts";
 import { addClient } from "../jobs/program.ts";
 
 test("a message can be settled after a settlement with an incomplete raw request", async () => {

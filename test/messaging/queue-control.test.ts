@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { json } from "../../src/client/kv/codec.ts";
 import { addClient } from "../jobs/program.ts";

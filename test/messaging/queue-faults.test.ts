@@ -1,7 +1,7 @@
 /** Tests that a queue recovers from outages, lost responses and malformed keys. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import type { Queue } from "../../src/work/queue/queue.ts";
 import { addClient } from "../jobs/program.ts";

@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as fc from "fast-check";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { retryDelayMs, retryPolicy } from "../../src/client/connection/retry-policy.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { bytes, json } from "../../src/client/kv/codec.ts";

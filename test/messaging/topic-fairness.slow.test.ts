@@ -1,7 +1,7 @@
 /** No key, member or retention limit of a topic is starved without a warning. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { captureWarnings } from "../manual/arguments/support.ts";
 

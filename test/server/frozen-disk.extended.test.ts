@@ -7,7 +7,7 @@ import { mkdirSync, mkdtempSync, readFileSync, rmSync, statSync } from "node:fs"
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, describe, test } from "node:test";
-import { start } from "../../src/client/api/start.ts";
+import { start } from "../../src/api/start.ts";
 import { GuardedDisk } from "../../src/server/member/disk/guarded-disk.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually, within } from "../support/eventually.ts";

@@ -1,7 +1,7 @@
 /** The metric and the clients' warning follow the memory limit, while the status and etcd's metric keep the quota. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { connect } from "../../src/client/api/connect.ts";
+import { connect } from "../../src/api/connect.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 
 test("a client warns before tasks fill a small heap", async (t) => {

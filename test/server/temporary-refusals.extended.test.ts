@@ -4,8 +4,8 @@ import { once } from "node:events";
 import * as http2 from "node:http2";
 import type { AddressInfo } from "node:net";
 import { describe, type TestContext, test } from "node:test";
-import { connect } from "../../src/client/api/connect.ts";
-import type { Quorate } from "../../src/client/api/quorate.ts";
+import { connect } from "../../src/api/connect.ts";
+import type { Quorate } from "../../src/api/quorate.ts";
 import {
   AlarmRequest_AlarmAction,
   AlarmType,

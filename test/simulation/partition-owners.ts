@@ -3,7 +3,7 @@
  * that, one process crashes in a loop and one has failing handlers, while the others must keep their shares.
  */
 import assert from "node:assert/strict";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { readOwnership } from "../../src/client/coordination/partitions/ownership.ts";
 import { prefixRange } from "../../src/client/kv/requests.ts";

@@ -8,7 +8,7 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import type { Quorate } from "../../src/client/api/quorate.ts";
+import type { Quorate } from "../../src/api/quorate.ts";
 import { eventually } from "../support/eventually.ts";
 import { MARIADB } from "../support/mariadb-server.ts";
 import { POSTGRES } from "../support/postgres-server.ts";

@@ -1,7 +1,7 @@
 /** Results of steps and inputs of continuations that exceed one request. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { PlainValues } from "../../src/integrations/encryption/plain-values.ts";
 import { checkWorkflow } from "../../src/testkit/index.ts";

@@ -1,6 +1,6 @@
 /** A workflow that waits for two messages, with workers and a sender on a virtual clock. */
 import assert from "node:assert/strict";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { storedUnder } from "./store-faults.ts";
 

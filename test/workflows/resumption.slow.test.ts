@@ -1,7 +1,7 @@
 /** A message brings a suspended workflow back through the queue. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { putOp } from "../../src/client/kv/requests.ts";
 import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { SharedLimit } from "../../src/work/handlers/shared-limit.ts";

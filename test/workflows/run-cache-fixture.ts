@@ -1,6 +1,6 @@
 /** Workers on a virtual clock whose handler first stores enough steps for its run to be cached. */
 import assert from "node:assert/strict";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { DEFAULT_LIMITS, limitRunCache } from "../../src/work/tasks/worker/shared/run-cache.ts";
 

@@ -1,5 +1,5 @@
 /** A task type that gets the messages of `tx.send`, in virtual time and without an inbox. */
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { OperationContext } from "../../src/client/context/operation-context.ts";
 import { transactWith } from "../../src/transactions/store/staged-writes.ts";

@@ -1,7 +1,7 @@
 /** The tasks that deliver the messages of `tx.send`, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { rangeRequest } from "../../src/client/kv/requests.ts";
 import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { MAX_MAILBOX_BYTES } from "../../src/work/tasks/format/steps/step-format.ts";

@@ -1,7 +1,7 @@
 /** The messages of `tx.send` against timeouts and failed workflows, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { NonRetryableError } from "../../src/work/handlers/non-retryable.ts";
 import { MAX_MAILBOX_BYTES } from "../../src/work/tasks/format/steps/step-format.ts";
 import { MINUTE, setUp, warningsIn } from "./sending-fixture.ts";

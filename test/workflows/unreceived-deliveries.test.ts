@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { inspect } from "node:util";
-import { Quorate } from "../../src/client/api/quorate.ts";
+import { Quorate } from "../../src/api/quorate.ts";
 import { encrypted } from "../../src/integrations/encryption/index.ts";
 import { collect, MINUTE, setUp, warningsIn } from "./sending-fixture.ts";
 

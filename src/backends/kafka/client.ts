@@ -1,7 +1,7 @@
+import { BROKER_TOPIC } from "../../brokers/option-rules.ts";
 import type { StoreState } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import type { StatusProvider } from "../../client/coordination/interfaces.ts";
-import { BROKER_TOPIC } from "../../client/drivers/messages/option-rules.ts";
 import { type Codec, type Encoded, plain } from "../../client/kv/codec.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -4,10 +4,10 @@
  *     join ─▶ fetch ─▶ window ─▶ message ─▶ commit      rebalance ─▶ grace period ─▶ abort, commit ─▶ join
  */
 
+import { BrokerConsumer } from "../../brokers/consumer.ts";
+import { decodeBody } from "../../brokers/encoding.ts";
+import { MAX_SEALED_REASON_BYTES } from "../../brokers/encrypted-names.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
-import { BrokerConsumer } from "../../client/drivers/messages/consumer.ts";
-import { decodeBody } from "../../client/drivers/messages/encoding.ts";
-import { MAX_SEALED_REASON_BYTES } from "../../client/drivers/messages/encrypted-names.ts";
 import { outlasts } from "../../client/drivers/policy/failure-policy.ts";
 import { encryptionOf } from "../../client/kv/encryption.ts";
 import type { QuorateError } from "../../errors.ts";

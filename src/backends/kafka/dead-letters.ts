@@ -3,9 +3,9 @@
  * of the group.
  */
 
+import { decodeBody } from "../../brokers/encoding.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
 import type { OperationContext } from "../../client/context/operation-context.ts";
-import { decodeBody } from "../../client/drivers/messages/encoding.ts";
 import { encryptionOf } from "../../client/kv/encryption.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -1,8 +1,8 @@
+import { BROKER_CONSUMER, BROKER_PROCESS, topicPosition } from "../../brokers/option-rules.ts";
+import { startProcessor } from "../../brokers/process.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
 import type { OperationContext } from "../../client/context/operation-context.ts";
 import { refuseInReplay } from "../../client/context/replay-guard.ts";
-import { BROKER_CONSUMER, BROKER_PROCESS, topicPosition } from "../../client/drivers/messages/option-rules.ts";
-import { startProcessor } from "../../client/drivers/messages/process.ts";
 import { tracedHandler } from "../../client/telemetry/tracing.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";

@@ -25,8 +25,8 @@ import { compressionCodec } from "./records.ts";
 import { credentialsOf, SASL } from "./sasl.ts";
 import type { KafkaConnection, KafkaOptions } from "./types.ts";
 
+export * from "../../brokers/public.ts";
 export type { TlsOptions } from "../../client/connection/grpc/options.ts";
-export * from "../../client/drivers/messages/public.ts";
 export type { TopicLoss } from "../../work/topics/loss-reporter.ts";
 export type * from "./types.ts";
 

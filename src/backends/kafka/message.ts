@@ -1,5 +1,5 @@
-import { decodeHeaders } from "../../client/drivers/messages/encoding.ts";
-import { BrokerMessage, type Settlement } from "../../client/drivers/messages/message.ts";
+import { decodeHeaders } from "../../brokers/encoding.ts";
+import { BrokerMessage, type Settlement } from "../../brokers/message.ts";
 import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
 import type { Assignment } from "./assignment.ts";
 import { formatOffset } from "./layout.ts";

@@ -3,12 +3,12 @@
  * while a request is in flight.
  */
 import { randomInt } from "node:crypto";
+import { FailedSends } from "../../brokers/failed-sends.ts";
 import type { Backoff } from "../../client/connection/backoff.ts";
 import { Pacer, type TimedPublish } from "../../client/connection/overload/pacer.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
 import { type EndSignal, hasCode } from "../../client/context/operation-context.ts";
 import { unavailable } from "../../client/drivers/errors.ts";
-import { FailedSends } from "../../client/drivers/messages/failed-sends.ts";
 import { Activity } from "../../client/drivers/policy/failure-policy.ts";
 import type { QuorateError } from "../../errors.ts";
 import { nodeClock } from "../../shared/node/clock.ts";

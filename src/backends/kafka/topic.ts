@@ -1,6 +1,6 @@
-import { encodeBody, encodeHeaders } from "../../client/drivers/messages/encoding.ts";
-import { type BodyCheck, bodyCheckFor } from "../../client/drivers/messages/encrypted-names.ts";
-import { BROKER_GROUP, BROKER_PUBLISH } from "../../client/drivers/messages/option-rules.ts";
+import { encodeBody, encodeHeaders } from "../../brokers/encoding.ts";
+import { type BodyCheck, bodyCheckFor } from "../../brokers/encrypted-names.ts";
+import { BROKER_GROUP, BROKER_PUBLISH } from "../../brokers/option-rules.ts";
 import { bytes, type Codec, plain, text } from "../../client/kv/codec.ts";
 import { describeNamed, identifier } from "../../client/kv/names.ts";
 import type { Destination } from "../../client/telemetry/attributes.ts";

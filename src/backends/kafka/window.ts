@@ -1,4 +1,4 @@
-import { InFlightMap } from "../../client/drivers/messages/in-flight-map.ts";
+import { InFlightMap } from "../../brokers/in-flight-map.ts";
 import type { PartitionReader } from "./partition-reader.ts";
 import { type StoredRecord, sizeOf } from "./records.ts";
 

@@ -1,4 +1,4 @@
-import { Quorate, type QuorateOptions } from "../../client/api/quorate.ts";
+import { Quorate, type QuorateOptions } from "../../api/quorate.ts";
 import { type Capabilities, storeCapabilities } from "../../client/coordination/capabilities.ts";
 import { DEFAULT_TTL_MS } from "../../client/session/session.ts";
 import { CompletionTable } from "./completion-table.ts";

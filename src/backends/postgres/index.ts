@@ -1,6 +1,6 @@
 /** `quorate/postgres`: the whole library on PostgreSQL. */
 
-import { QUORATE } from "../../client/api/quorate.ts";
+import { QUORATE } from "../../api/quorate.ts";
 import { checkOptions, pick } from "../../shared/arguments/check.ts";
 import { PostgresQuorate } from "./client.ts";
 import type { PostgresTarget } from "./connection/target.ts";

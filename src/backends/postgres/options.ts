@@ -1,4 +1,4 @@
-import { QUORATE, type QuorateOptions } from "../../client/api/quorate.ts";
+import { QUORATE, type QuorateOptions } from "../../api/quorate.ts";
 import { GRPC, type TlsOptions } from "../../client/connection/grpc/options.ts";
 import { BACKEND, type BackendOptions } from "../../client/drivers/connect.ts";
 import { type Spec } from "../../shared/arguments/check.ts";

@@ -1,10 +1,10 @@
 /** Publishes messages on a channel in confirm mode, and tracks the outcome of each. */
 import type { ConfirmChannel, Message } from "amqplib";
+import type { FailedSends } from "../../brokers/failed-sends.ts";
+import { InFlightMap } from "../../brokers/in-flight-map.ts";
 import { storeErrors } from "../../client/connection/errors.ts";
 import { messageOf } from "../../client/context/error-message.ts";
 import { unavailable } from "../../client/drivers/errors.ts";
-import type { FailedSends } from "../../client/drivers/messages/failed-sends.ts";
-import { InFlightMap } from "../../client/drivers/messages/in-flight-map.ts";
 import { Activity } from "../../client/drivers/policy/failure-policy.ts";
 import type { QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";

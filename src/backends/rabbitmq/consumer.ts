@@ -1,10 +1,10 @@
 /** Keeps a subscription open through outages, and dead-letters the messages that no handler should receive. */
 
+import { BrokerConsumer } from "../../brokers/consumer.ts";
+import { decodeBody } from "../../brokers/encoding.ts";
+import { MAX_SEALED_REASON_BYTES } from "../../brokers/encrypted-names.ts";
 import { retryDelayMs } from "../../client/connection/retry-policy.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import { BrokerConsumer } from "../../client/drivers/messages/consumer.ts";
-import { decodeBody } from "../../client/drivers/messages/encoding.ts";
-import { MAX_SEALED_REASON_BYTES } from "../../client/drivers/messages/encrypted-names.ts";
 import { Activity } from "../../client/drivers/policy/failure-policy.ts";
 import type { Codec } from "../../client/kv/codec.ts";
 import { encryptionOf } from "../../client/kv/encryption.ts";

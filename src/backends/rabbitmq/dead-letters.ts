@@ -1,8 +1,8 @@
 import type { Message } from "amqplib";
+import { decodeBody } from "../../brokers/encoding.ts";
 import { storeErrors } from "../../client/connection/errors.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
 import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
-import { decodeBody } from "../../client/drivers/messages/encoding.ts";
 import type { Codec } from "../../client/kv/codec.ts";
 import { encryptionOf } from "../../client/kv/encryption.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";

@@ -1,7 +1,7 @@
 /** Publishes to an exchange that another program or an operator has declared. */
 import { randomUUID } from "node:crypto";
-import { encodeBody } from "../../client/drivers/messages/encoding.ts";
-import { type BodyCheck, bodyCheckFor } from "../../client/drivers/messages/encrypted-names.ts";
+import { encodeBody } from "../../brokers/encoding.ts";
+import { type BodyCheck, bodyCheckFor } from "../../brokers/encrypted-names.ts";
 import { type Codec } from "../../client/kv/codec.ts";
 import type { Destination } from "../../client/telemetry/attributes.ts";
 import { needsSendSpan, traceSend } from "../../client/telemetry/tracing.ts";

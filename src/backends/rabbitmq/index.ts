@@ -20,7 +20,7 @@ import {
 } from "./options.ts";
 import { RabbitQueue } from "./queue.ts";
 
-export * from "../../client/drivers/messages/public.ts";
+export * from "../../brokers/public.ts";
 export type * from "./interfaces.ts";
 export type {
   RabbitMqExchangeOptions,

@@ -1,4 +1,4 @@
-import { BrokerMessage, type Settlement } from "../../client/drivers/messages/message.ts";
+import { BrokerMessage, type Settlement } from "../../brokers/message.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { fenced } from "../../work/api/errors.ts";
 import type { RabbitMqMessage, RabbitMqProperties } from "./interfaces.ts";

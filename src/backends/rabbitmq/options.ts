@@ -1,8 +1,8 @@
+import { BROKER_QUEUE, BROKER_SEND } from "../../brokers/option-rules.ts";
 import { GRPC, type TlsOptions } from "../../client/connection/grpc/options.ts";
 import { orFunction } from "../../client/connection/secret.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
 import { BACKEND, type BackendOptions } from "../../client/drivers/connect.ts";
-import { BROKER_QUEUE, BROKER_SEND } from "../../client/drivers/messages/option-rules.ts";
 import { badValue, MISPLACED, type Rule, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { timerDuration } from "../../shared/arguments/times.ts";

@@ -1,7 +1,7 @@
 /** Quorate's metadata in AMQP properties and headers. Messages of other clients may lack any of it. */
 import { createHash } from "node:crypto";
 import type { Message, Options } from "amqplib";
-import { decodeHeaders, encodeHeaders } from "../../client/drivers/messages/encoding.ts";
+import { decodeHeaders, encodeHeaders } from "../../brokers/encoding.ts";
 import { badValue, invalidArgument } from "../../shared/arguments/check.ts";
 import type { QueueDeadLetter } from "../../work/api/interfaces.ts";
 import { longHeaders, type OwnHeaders } from "./encoded-properties.ts";

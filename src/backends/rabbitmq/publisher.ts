@@ -2,10 +2,10 @@
  * Publishes the messages of one queue or exchange in order. A message is resent only if the broker reported that it was not stored.
  */
 
+import { FailedSends } from "../../brokers/failed-sends.ts";
 import { SendWindow, type Ticket } from "../../client/connection/overload/send-window.ts";
 import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
 import { failureOf } from "../../client/drivers/admission.ts";
-import { FailedSends } from "../../client/drivers/messages/failed-sends.ts";
 import type { QuorateError } from "../../errors.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";

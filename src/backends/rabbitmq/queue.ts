@@ -1,11 +1,11 @@
 import { randomUUID } from "node:crypto";
+import { encodeBody } from "../../brokers/encoding.ts";
+import { type BodyCheck, bodyCheckFor } from "../../brokers/encrypted-names.ts";
+import { BROKER_CONSUMER, BROKER_PROCESS } from "../../brokers/option-rules.ts";
+import { startProcessor } from "../../brokers/process.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
 import type { OperationContext } from "../../client/context/operation-context.ts";
 import { refuseInReplay } from "../../client/context/replay-guard.ts";
-import { encodeBody } from "../../client/drivers/messages/encoding.ts";
-import { type BodyCheck, bodyCheckFor } from "../../client/drivers/messages/encrypted-names.ts";
-import { BROKER_CONSUMER, BROKER_PROCESS } from "../../client/drivers/messages/option-rules.ts";
-import { startProcessor } from "../../client/drivers/messages/process.ts";
 import { type Codec } from "../../client/kv/codec.ts";
 import type { Destination } from "../../client/telemetry/attributes.ts";
 import { observeDepth } from "../../client/telemetry/meter.ts";

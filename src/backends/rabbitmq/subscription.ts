@@ -6,7 +6,7 @@
  * when it has no credit left, or after deliveries have paused.
  */
 import type { Channel, Message } from "amqplib";
-import { InFlightMap } from "../../client/drivers/messages/in-flight-map.ts";
+import { InFlightMap } from "../../brokers/in-flight-map.ts";
 import { sleep } from "../../shared/node/clock.ts";
 import { closeChannel } from "./connection.ts";
 

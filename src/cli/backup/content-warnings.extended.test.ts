@@ -5,7 +5,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { after, test } from "node:test";
-import { start } from "../../client/api/start.ts";
+import { start } from "../../api/start.ts";
 import { run } from "../program.ts";
 
 const root = mkdtempSync(join(tmpdir(), "quorate-advice-"));

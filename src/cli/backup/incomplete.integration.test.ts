@@ -6,7 +6,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable } from "node:stream";
 import { after, before, test } from "node:test";
-import { start } from "../../client/api/start.ts";
+import { start } from "../../api/start.ts";
 import { run } from "../program.ts";
 
 // An explicit heap limit keeps the commands under test from replacing this process to raise the limit.

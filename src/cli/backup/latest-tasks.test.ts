@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../client/api/quorate.ts";
+import { Quorate } from "../../api/quorate.ts";
 import { MemoryWorld } from "../../client/connection/testing/memory-world.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
 import { LatestTasks } from "./latest-tasks.ts";

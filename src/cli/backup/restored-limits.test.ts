@@ -1,7 +1,7 @@
 /** A restore separates the revisions of slots and tickets from those of their messages. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../client/api/quorate.ts";
+import { Quorate } from "../../api/quorate.ts";
 import { MemoryWorld } from "../../client/connection/testing/memory-world.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
 import { restore } from "./restore.ts";

@@ -1,6 +1,6 @@
 /** Implements the `quorate saga` subcommands: `list`, `show`, `cancel`, `retry` and `skip`. */
 import { type Command, Option } from "commander";
-import type { Quorate } from "../../client/api/quorate.ts";
+import type { Quorate } from "../../api/quorate.ts";
 import type { SagaStatus } from "../../transactions/saga/handle.ts";
 import type { SagaState } from "../../transactions/saga/record.ts";
 import type { SagaType } from "../../transactions/saga/sagas.ts";

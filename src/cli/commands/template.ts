@@ -1,6 +1,6 @@
 /** Implements `quorate template`, which renders config files from keys and services. */
 import type { Command } from "commander";
-import type { Quorate } from "../../client/api/quorate.ts";
+import type { Quorate } from "../../api/quorate.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import { withFeature } from "../backends/with-feature.ts";

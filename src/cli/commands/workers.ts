@@ -1,7 +1,7 @@
 /** Implements `quorate workers`, which lists the worker registry. */
 
 import { type Command, Option } from "commander";
-import type { Quorate } from "../../client/api/quorate.ts";
+import type { Quorate } from "../../api/quorate.ts";
 import type { WorkerInfo } from "../../core.ts";
 import { addClientOptions, withQuorate } from "../client-options.ts";
 import { table } from "../format/table.ts";

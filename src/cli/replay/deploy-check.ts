@@ -1,8 +1,8 @@
 /** Replays histories against a worker's module. The module gets a client that cannot write, and no worker is started. */
 
 import type { Command } from "commander";
-import { Quorate } from "../../client/api/quorate.ts";
-import type { TaskModule } from "../../client/api/worker-module.ts";
+import { Quorate } from "../../api/quorate.ts";
+import type { TaskModule } from "../../api/worker-module.ts";
 import type { Store } from "../../client/connection/store.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { clientClock } from "../../shared/node/clock.ts";

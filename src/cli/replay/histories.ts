@@ -1,5 +1,5 @@
 /** Reads histories from the cluster and from files. */
-import type { Quorate } from "../../client/api/quorate.ts";
+import type { Quorate } from "../../api/quorate.ts";
 import { readTextFile } from "../../shared/node/text-reader.ts";
 import { checkHistory, exportHistory, type TaskHistory } from "../../work/hosting.ts";
 import { oneLine, usageError } from "../failure.ts";

@@ -3,7 +3,7 @@
  * bootstrap the new cluster.
  */
 import { setTimeout as sleep } from "node:timers/promises";
-import { type ConnectOptions, connect } from "../../client/api/connect.ts";
+import { type ConnectOptions, connect } from "../../api/connect.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { DEFAULT_ENGINE, type InitialMember, newCluster } from "../../server/member/bootstrap.ts";

@@ -1,7 +1,7 @@
 /** Reads the data for `template` from its backend: a Quorate or etcd cluster, or Consul. */
 
+import type { Quorate } from "../../api/quorate.ts";
 import type { ConsulServices } from "../../backends/consul/services/services.ts";
-import type { Quorate } from "../../client/api/quorate.ts";
 import { listAndWatch } from "../../client/kv/list-and-watch.ts";
 import { prefixRange } from "../../client/kv/requests.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";

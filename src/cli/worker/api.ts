@@ -1,6 +1,6 @@
 /** Serves the HTTP API of `quorate worker`. */
 import { createServer } from "node:http";
-import type { WorkerProcessOptions } from "../../client/api/worker-module.ts";
+import type { WorkerProcessOptions } from "../../api/worker-module.ts";
 import type { Address } from "../../environment.ts";
 import type { TaskApiOptions } from "../../integrations/http/api/options.ts";
 import { taskApi } from "../../integrations/http/api/task-api.ts";

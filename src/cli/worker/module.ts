@@ -1,7 +1,7 @@
 /** Loads and validates the module of `quorate worker`, and defines its task types. */
 
-import type { Quorate } from "../../client/api/quorate.ts";
-import type { TaskModule, TaskModuleHandlers, TaskWork, WorkerProcessOptions } from "../../client/api/worker-module.ts";
+import type { Quorate } from "../../api/quorate.ts";
+import type { TaskModule, TaskModuleHandlers, TaskWork, WorkerProcessOptions } from "../../api/worker-module.ts";
 import type { TaskWorker } from "../../core.ts";
 import { checkOptions, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import { classesOption } from "../../shared/arguments/classes.ts";

@@ -1,6 +1,6 @@
 /** Serves the metrics and health checks of `quorate worker`. */
 import { createServer } from "node:http";
-import type { Quorate } from "../../client/api/quorate.ts";
+import type { Quorate } from "../../api/quorate.ts";
 import type { Address } from "../../environment.ts";
 import { createMonitor, type MonitorOptions } from "../../integrations/monitoring/monitor.ts";
 import { bind } from "../../shared/node/bind.ts";

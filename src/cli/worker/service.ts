@@ -7,8 +7,8 @@
  */
 
 import type { Command } from "commander";
-import type { Quorate } from "../../client/api/quorate.ts";
-import type { TaskModule, WorkerProcessOptions } from "../../client/api/worker-module.ts";
+import type { Quorate } from "../../api/quorate.ts";
+import type { TaskModule, WorkerProcessOptions } from "../../api/worker-module.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";

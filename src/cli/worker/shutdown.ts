@@ -1,6 +1,6 @@
 /** The steps with which `quorate worker` stops. Each has a time limit. */
 
-import type { WorkerProcessOptions } from "../../client/api/worker-module.ts";
+import type { WorkerProcessOptions } from "../../api/worker-module.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { registry } from "../../client/telemetry/registry.ts";
 import type { TaskWorker } from "../../core.ts";

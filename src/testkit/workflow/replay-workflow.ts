@@ -1,6 +1,6 @@
 /** Exports the history of a real task, and replays it against new code. */
 
-import { Quorate } from "../../client/api/quorate.ts";
+import { Quorate } from "../../api/quorate.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
 import { clusterContext } from "../../client/session/cluster-context.ts";
 import { checkOptions, invalidArgument, type Spec, STRICT } from "../../shared/arguments/check.ts";

@@ -1,4 +1,4 @@
-import type { Quorate } from "../../client/api/quorate.ts";
+import type { Quorate } from "../../api/quorate.ts";
 import type { Stored } from "../../client/codec/stored.ts";
 import type { Classes } from "../../shared/arguments/classes.ts";
 import type { TaskMessages } from "../../work/tasks/format/task/message-types.ts";

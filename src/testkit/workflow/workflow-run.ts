@@ -2,7 +2,7 @@
  * Runs a workflow once on a cluster of its own, and replaces its worker if that is killed. While every task waits, the
  * clients' wall clocks jump to the next due time, so a month costs no more than a second.
  */
-import type { Quorate } from "../../client/api/quorate.ts";
+import type { Quorate } from "../../api/quorate.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import type { TaskDetails } from "../../work/tasks/admin/listing/status.ts";

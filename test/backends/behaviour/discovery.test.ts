@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { serviceKey } from "../../../src/client/discovery/registry/keys.ts";
 import { putOp, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -6,7 +6,7 @@
 import assert from "node:assert/strict";
 import { hostname } from "node:os";
 import { after, before, describe, test } from "node:test";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { QuorateError } from "../../../src/errors.ts";
 import { type BehaviourFixture, fixtureFromEnvironment, skip } from "./fixture.ts";
 

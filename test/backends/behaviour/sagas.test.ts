@@ -4,7 +4,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { refused } from "../../../src/transactions/saga/errors.ts";
 import { type SagaPlan, saga } from "../../../src/transactions/saga/plan.ts";
 import { storeBarrier } from "../../../src/transactions/tcc/store-barrier.ts";

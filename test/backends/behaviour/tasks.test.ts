@@ -5,7 +5,7 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type BehaviourFixture, fixtureFromEnvironment, skip } from "./fixture.ts";
 

@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { json } from "../../../src/client/kv/codec.ts";
 import type { QuorateError } from "../../../src/errors.ts";
 import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";

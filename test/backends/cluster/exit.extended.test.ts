@@ -7,7 +7,7 @@ import { ClusterUnderTest } from "../../support/cluster.ts";
 import { ETCD, missing } from "../../support/programs.ts";
 
 const module = new URL("../../../src/client/connection/connect-store.ts", import.meta.url).href;
-const library = new URL("../../../src/client/api/connect.ts", import.meta.url).href;
+const library = new URL("../../../src/api/connect.ts", import.meta.url).href;
 
 /**
  * Runs a script that can use `connectStore`, `put` and `watchAll`. Returns its output and its exit code, which is null

@@ -1,5 +1,5 @@
 import { describe, test } from "node:test";
-import { connect } from "../../../src/client/api/connect.ts";
+import { connect } from "../../../src/api/connect.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { missingTarget } from "../../support/target.ts";
 import { assertClientsContinue } from "./broken-node.ts";

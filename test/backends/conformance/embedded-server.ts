@@ -2,7 +2,7 @@
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { start } from "../../../src/client/api/start.ts";
+import { start } from "../../../src/api/start.ts";
 import { freePort } from "../../support/ports.ts";
 import type { ServerFixture } from "./fixture.ts";
 

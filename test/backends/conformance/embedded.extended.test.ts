@@ -3,7 +3,7 @@ import { conformance } from "./suite.ts";
 
 conformance({
   name: "the embedded store",
-  module: new URL("../../../src/client/api/connect.ts", import.meta.url),
+  module: new URL("../../../src/api/connect.ts", import.meta.url),
   shortTtlMs: 3_000,
   start: startEmbedded,
 });

@@ -5,7 +5,7 @@ import { conformance } from "./suite.ts";
 conformance({
   name: "etcd",
   skip: missingTarget("etcd"),
-  module: new URL("../../../src/client/api/connect.ts", import.meta.url),
+  module: new URL("../../../src/api/connect.ts", import.meta.url),
   shortTtlMs: 3_000,
   start: async () => {
     const cluster = await ClusterUnderTest.start({ target: "etcd", size: 1 });

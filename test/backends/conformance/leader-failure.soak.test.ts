@@ -14,7 +14,7 @@ for (const target of ["quorate", "etcd"] as const) {
       await cluster.ready();
     };
     const { acquisitions } = await contend({
-      module: new URL("../../../src/client/api/connect.ts", import.meta.url),
+      module: new URL("../../../src/api/connect.ts", import.meta.url),
       url: cluster.endpoints.join(","),
       faults: [killLeader, restartIt, killLeader, restartIt],
     });

@@ -6,10 +6,10 @@ import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync,
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, beforeEach, test } from "node:test";
+import { start } from "../../../src/api/start.ts";
 import { storageOf } from "../../../src/cli/files/storages.ts";
 import { run } from "../../../src/cli/program.ts";
 import type { Terminal } from "../../../src/cli/terminal.ts";
-import { start } from "../../../src/client/api/start.ts";
 import type { FileInfo } from "../../../src/client/files/types.ts";
 import { quorate } from "../../cli/command.ts";
 import { freeUrl } from "../../support/ports.ts";

@@ -1,9 +1,9 @@
 /** Helpers shared by the parts of the files conformance suite. */
 import assert from "node:assert/strict";
 import { randomBytes } from "node:crypto";
+import type { ConnectOptions } from "../../../src/api/connect.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import * as storages from "../../../src/backends/files/index.ts";
-import type { ConnectOptions } from "../../../src/client/api/connect.ts";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
 import type { Files } from "../../../src/client/files/files.ts";
 import type { FileStorage } from "../../../src/client/files/storage.ts";
 import type { FileInfo } from "../../../src/client/files/types.ts";

@@ -5,9 +5,9 @@ import { appendFile, mkdtemp, readFile, rm, stat, truncate, writeFile } from "no
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, before, test } from "node:test";
+import type { Quorate } from "../../../src/api/quorate.ts";
+import { start } from "../../../src/api/start.ts";
 import { directory } from "../../../src/backends/files/index.ts";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
-import { start } from "../../../src/client/api/start.ts";
 import { BLOCK_BYTES } from "../../../src/client/files/blocks.ts";
 import { MAX_INLINE_DIGESTS, sumsOf } from "../../../src/client/files/layout.ts";
 import { all, assertBytes, bytesOf, CLIENT, chunked, collect, MIB } from "./context.ts";

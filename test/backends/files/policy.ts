@@ -4,7 +4,7 @@ import { randomBytes } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { start } from "../../../src/client/api/start.ts";
+import { start } from "../../../src/api/start.ts";
 import { assertBytes, CLIENT, chunked, collect, textOf } from "./context.ts";
 
 const UNAVAILABLE = { code: "UNAVAILABLE", retryable: true };

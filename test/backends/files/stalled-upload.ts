@@ -1,6 +1,6 @@
 /** A child process that stalls while replacing the file "a", and then prints the lease of its session. */
 import { once } from "node:events";
-import { connect } from "../../../src/client/api/connect.ts";
+import { connect } from "../../../src/api/connect.ts";
 import { afterWrite, CLIENT, interrupted, MIB, openStorage, REMOTE_CLIENT } from "./context.ts";
 import type { StorageRecipe } from "./fixture.ts";
 

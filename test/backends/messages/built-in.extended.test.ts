@@ -7,7 +7,7 @@ import { queueConformance, topicConformance } from "./suite.ts";
 
 const fixture: MessageFixture = {
   name: "the built-in store",
-  module: new URL("../../../src/client/api/connect.ts", import.meta.url),
+  module: new URL("../../../src/api/connect.ts", import.meta.url),
   shortSession: { sessionTtlMs: 3_000 },
   hasLocks: true,
   start: startEmbedded,

@@ -1,7 +1,7 @@
 /** Tests retries, delays and dead letters. */
 
 import assert from "node:assert/strict";
-import { NonRetryableError, snooze } from "../../../src/client/drivers/messages/public.ts";
+import { NonRetryableError, snooze } from "../../../src/brokers/public.ts";
 import { json } from "../../../src/client/kv/codec.ts";
 import { idOf } from "./channel.ts";
 import type { MessageSuite } from "./context.ts";

@@ -1,7 +1,7 @@
 /** Simulates clients of one file set, with a simulated clock and in-memory storage backends. */
 
 import { Buffer } from "node:buffer";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { notFound } from "../../../src/client/files/errors.ts";
 import type { Files } from "../../../src/client/files/files.ts";

@@ -1,7 +1,7 @@
 /** Long jobs: a callback is either refused, or decides its attempt. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { structured } from "../../../src/client/codec/index.ts";
 import { encrypted } from "../../../src/integrations/encryption/index.ts";
 import { taskApi } from "../../../src/integrations/http/index.ts";

@@ -1,6 +1,6 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { Participants } from "../../../src/client/coordination/testing/participants.ts";
 import { FakeWorld } from "../../../src/client/drivers/testing/fake-backend.ts";
 import { logOf } from "../../../src/shared/arguments/warning.ts";

@@ -1,7 +1,7 @@
 /** What a type's options mean for the tasks that it stores: their retention, and a single attempt. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import { captureWarnings } from "../../manual/arguments/support.ts";

@@ -1,7 +1,7 @@
 /** Keeps only the latest finished tasks, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
 

@@ -1,7 +1,7 @@
 /** The start, end and run limit of schedules, in virtual time. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 
 const MINUTE = 60_000;

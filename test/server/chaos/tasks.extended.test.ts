@@ -11,8 +11,8 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import { setTimeout as delay } from "node:timers/promises";
-import { connect } from "../../../src/client/api/connect.ts";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import { connect } from "../../../src/api/connect.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { hasCode, isRetryable } from "../../../src/client/context/operation-context.ts";
 import type { TaskHandle } from "../../../src/work/tasks/handle.ts";
 import type { SubmitOptions, TaskType } from "../../../src/work/tasks/tasks.ts";

@@ -7,7 +7,7 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
 import { parseAllDocuments } from "yaml";
-import { connect } from "../../../src/client/api/connect.ts";
+import { connect } from "../../../src/api/connect.ts";
 import { quorate, RunningCommand } from "../../cli/command.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";

@@ -3,8 +3,8 @@ import { existsSync, mkdtempDisposableSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { test } from "node:test";
+import { dataDirOf } from "../../../src/embedded/options.ts";
 import { start } from "../../../src/index.ts";
-import { dataDirOf } from "../../../src/server/member/thread/options.ts";
 
 test("start() creates no data directory if an .env file is in UTF-16, and opens one that exists", async (t) => {
   using folder = mkdtempDisposableSync(join(tmpdir(), "quorate-env-file-"));

@@ -10,7 +10,7 @@ import { join } from "node:path";
 import { after, describe, test } from "node:test";
 import { freePorts } from "../../support/ports.ts";
 
-const start = new URL("../../../src/client/api/start.ts", import.meta.url).href;
+const start = new URL("../../../src/api/start.ts", import.meta.url).href;
 const folder = mkdtempSync(join(tmpdir(), "quorate-embedded-"));
 
 /**

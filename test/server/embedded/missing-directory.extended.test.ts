@@ -4,7 +4,7 @@ import { cpSync, existsSync, mkdtempSync, readdirSync, renameSync, rmSync } from
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { after, test } from "node:test";
-import { start } from "../../../src/client/api/start.ts";
+import { start } from "../../../src/api/start.ts";
 import { nullLogger } from "../../../src/shared/node/logger.ts";
 import { eventually } from "../../support/eventually.ts";
 

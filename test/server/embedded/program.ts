@@ -4,11 +4,11 @@
  */
 
 import { existsSync } from "node:fs";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
-import { start } from "../../../src/client/api/start.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
+import { start } from "../../../src/api/start.ts";
 import type { Lock } from "../../../src/client/coordination/mutex.ts";
+import type { EmbeddedMemberOptions } from "../../../src/embedded/options.ts";
 import { QuorateError } from "../../../src/errors.ts";
-import type { EmbeddedMemberOptions } from "../../../src/server/member/thread/options.ts";
 
 export type Instruction =
   | { readonly is: "start"; readonly options: EmbeddedMemberOptions }

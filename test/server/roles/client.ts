@@ -1,6 +1,6 @@
 /** A client that records what its member denies, including in the background, and whose timers can be run early. */
 import { setImmediate } from "node:timers/promises";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import type { Channel } from "../../../src/client/connection/channel.ts";
 import { parseEndpoints } from "../../../src/client/connection/grpc/endpoint.ts";
 import { grpcDialler } from "../../../src/client/connection/grpc/grpc-dialler.ts";

@@ -19,7 +19,7 @@ const commands = {
     await (await load("shared/node/bind")).bind(createServer(), { path });
   },
   async start(dataDir, options) {
-    q = await (await load("client/api/start")).start({ dataDir, logger, ...options });
+    q = await (await load("api/start")).start({ dataDir, logger, ...options });
   },
   put: async (key, value) => {
     await q.kv.put(key, value);

@@ -36,7 +36,7 @@ const { GuardedDisk } = await import("../../../src/server/member/disk/guarded-di
 const { startMemberWithServer } = await import("../../../src/server/member/member.ts");
 const { startServer } = await import("../../../src/server/member/server.ts");
 const { awaitLeadership } = await import("../../../src/server/member/thread/first-election.ts");
-const { memberOptions } = await import("../../../src/server/member/thread/options.ts");
+const { memberOptions } = await import("../../../src/embedded/options.ts");
 
 const root = fs.mkdtempSync(join(tmpdir(), "quorate-start-faults-"));
 after(() => fs.rmSync(root, { recursive: true }));

@@ -4,7 +4,7 @@
  */
 import { createServer } from "node:http";
 import type { AddressInfo } from "node:net";
-import { connect } from "../../../src/client/api/connect.ts";
+import { connect } from "../../../src/api/connect.ts";
 import { stayAlive } from "../../../src/shared/node/hold-process.ts";
 
 const TTL_MS = 5_000;

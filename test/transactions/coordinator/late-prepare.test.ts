@@ -1,7 +1,7 @@
 /** Tests aborts that are decided while another participant's prepare is still in flight. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { outcomeUnknown } from "../../../src/client/connection/testing/memory-faults.ts";
 import { BRANCHES } from "../../../src/transactions/store/layout.ts";
 import { type ClientProcess, placeOrder, TransactionWorld } from "./world.ts";

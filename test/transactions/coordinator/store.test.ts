@@ -1,7 +1,7 @@
 /** Tests key-value stores as transaction participants: isolation between transactions, in one store and across two. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { json } from "../../../src/client/kv/codec.ts";

@@ -2,7 +2,7 @@
 
 import assert from "node:assert/strict";
 import { describe, test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { structured } from "../../../src/client/codec/index.ts";
 import { MemoryServer } from "../../../src/client/connection/testing/memory-server.ts";
 import { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";

@@ -3,7 +3,7 @@
  * intercepted.
  */
 import assert from "node:assert/strict";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import type { GlobalTransactionOptions } from "../../../src/transactions/options.ts";
 import { MemoryDatabase, MemoryParticipant } from "../../../src/transactions/testing/memory-participant.ts";

@@ -3,7 +3,7 @@
  * can be paused and killed.
  */
 import assert from "node:assert/strict";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import type { MemoryStore } from "../../../src/client/connection/testing/memory-store.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";

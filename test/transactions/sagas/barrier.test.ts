@@ -5,7 +5,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { setImmediate } from "node:timers/promises";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { prefixRange, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { storeBarrier } from "../../../src/transactions/tcc/store-barrier.ts";

@@ -4,8 +4,8 @@ import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
 import { after, before, describe, test } from "node:test";
 import { fileURLToPath } from "node:url";
-import { connect } from "../../../src/client/api/connect.ts";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import { connect } from "../../../src/api/connect.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 
 const workerScript = fileURLToPath(new URL("processes/worker.ts", import.meta.url));

@@ -1,7 +1,7 @@
 /** How long finished sagas are kept, and that searches for the others do not read them. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { refused, saga, tcc } from "../../../src/core.ts";
 import { listStuckSagas } from "../../../src/dashboard/server/routes/transactions.ts";

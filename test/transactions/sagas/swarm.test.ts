@@ -5,7 +5,7 @@
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { type MemoryClient, MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { SeededRandom } from "../../../src/server/consensus/random.ts";
 import { refused } from "../../../src/transactions/saga/errors.ts";

@@ -1,7 +1,7 @@
 /** Tests sagas whose steps no running definition has. */
 import assert from "node:assert/strict";
 import { mock, test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { saga } from "../../../src/transactions/saga/plan.ts";
 

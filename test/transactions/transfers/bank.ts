@@ -5,8 +5,8 @@
 
 import type { Pool as MysqlPool } from "mysql2/promise";
 import type pg from "pg";
-import { connect } from "../../../src/client/api/connect.ts";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import { connect } from "../../../src/api/connect.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { assert } from "../../../src/errors.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { within } from "../../support/eventually.ts";

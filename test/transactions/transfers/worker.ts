@@ -6,8 +6,8 @@
  */
 import { writeSync } from "node:fs";
 import { setTimeout as delay } from "node:timers/promises";
-import { connect } from "../../../src/client/api/connect.ts";
-import type { Quorate } from "../../../src/client/api/quorate.ts";
+import { connect } from "../../../src/api/connect.ts";
+import type { Quorate } from "../../../src/api/quorate.ts";
 import { QuorateError } from "../../../src/errors.ts";
 import type { GlobalTransaction } from "../../../src/transactions/global-transaction.ts";
 import { seeded } from "../../support/seeded.ts";

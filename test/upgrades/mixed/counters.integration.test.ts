@@ -1,7 +1,7 @@
 /** Released and current clients share a counter while its layout changes. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";

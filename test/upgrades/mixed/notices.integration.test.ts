@@ -1,7 +1,7 @@
 /** A workflow that one version holds gets requests and messages from the other. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { waitingWorkflow } from "../../workflows/resumption-fixture.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 

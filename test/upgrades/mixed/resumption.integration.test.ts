@@ -1,7 +1,7 @@
 /** A suspended workflow moves between the latest release and current workers, while either sends it messages. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { waitingWorkflow } from "../../workflows/resumption-fixture.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 

@@ -1,7 +1,7 @@
 /** Released and current clients share a topic, as they do during a deploy. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 

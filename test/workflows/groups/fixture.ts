@@ -1,5 +1,5 @@
 /** A parent that adds pages of rows to a group, and workers for both types, on a virtual clock. */
-import { Quorate } from "../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { NonRetryableError } from "../../../src/index.ts";
 import { storedUnder } from "../store-faults.ts";

@@ -3,7 +3,7 @@
  * machine. It can be killed, restarted, paused or partitioned, and its clock can run fast or slow.
  */
 
-import { Quorate } from "../../../client/api/quorate.ts";
+import { Quorate } from "../../../api/quorate.ts";
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import { RemoteStore } from "../../../client/connection/remote/remote-store.ts";
 import type { Clock, Logger, Network } from "../../../environment.ts";

@@ -3,7 +3,7 @@
  * recorders.
  */
 
-import type { Quorate } from "../../../client/api/quorate.ts";
+import type { Quorate } from "../../../api/quorate.ts";
 import type { CallOptions } from "../../../client/connection/store.ts";
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { ClientIncarnation } from "../client-processes/client-process.ts";

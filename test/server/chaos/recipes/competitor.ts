@@ -7,8 +7,8 @@
  * When asked to stop, it finishes its current operations and closes its client. The process must then exit by itself.
  */
 import { setTimeout as delay } from "node:timers/promises";
-import { connect } from "../../../../src/client/api/connect.ts";
-import type { Quorate } from "../../../../src/client/api/quorate.ts";
+import { connect } from "../../../../src/api/connect.ts";
+import type { Quorate } from "../../../../src/api/quorate.ts";
 import type { Hold } from "../../../../src/client/coordination/hold.ts";
 import { QuorateError } from "../../../../src/errors.ts";
 import { seeded } from "../../../support/seeded.ts";

@@ -6,8 +6,8 @@
  * On SIGTERM it drains the workers, and must then exit on its own with code 0.
  */
 import { setTimeout as delay } from "node:timers/promises";
-import { connect } from "../../../../src/client/api/connect.ts";
-import type { Quorate } from "../../../../src/client/api/quorate.ts";
+import { connect } from "../../../../src/api/connect.ts";
+import type { Quorate } from "../../../../src/api/quorate.ts";
 import { isRetryable } from "../../../../src/client/context/operation-context.ts";
 import { CHECKPOINT_EVERY, STEPS, type WorkerMessage, type WorkersSettings } from "./messages.ts";
 

@@ -4,7 +4,7 @@
  *
  *     node worker.ts http://127.0.0.1:2379
  */
-import { connect } from "../../../../src/client/api/connect.ts";
+import { connect } from "../../../../src/api/connect.ts";
 import { saga } from "../../../../src/transactions/saga/plan.ts";
 import { storeBarrier } from "../../../../src/transactions/tcc/store-barrier.ts";
 

@@ -14,7 +14,7 @@ const DECLARATION = /^(?:export )?(?:interface|class) (\w+)([^{]*)\{(?:\}$|(.*?)
 const MEMBER = /^ {2}(?:readonly |async |get )*\*?(\w+)\??[:(<].*?(?:;|\{)$/gms;
 
 export function readSources(checkout: string = CURRENT): string {
-  const files = globSync(["src/{,client/}work/**/*.ts", "src/client/api/*.ts"], { cwd: checkout });
+  const files = globSync(["src/{,client/}work/**/*.ts", "src/{,client/}api/*.ts"], { cwd: checkout });
   return files
     .sort()
     .map((file) => readFileSync(join(checkout, file), "utf8"))

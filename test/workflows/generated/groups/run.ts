@@ -1,6 +1,6 @@
 /** Runs a generated import on the store in memory, and checks what its handlers and its operator have seen. */
 import assert from "node:assert/strict";
-import { Quorate } from "../../../../src/client/api/quorate.ts";
+import { Quorate } from "../../../../src/api/quorate.ts";
 import { MemoryWorld } from "../../../../src/client/connection/testing/memory-world.ts";
 import { DEFAULT_LIMITS, limitRunCache } from "../../../../src/work/tasks/worker/shared/run-cache.ts";
 import { clientOf } from "../../groups/fixture.ts";
