@@ -2,7 +2,7 @@
 import assert from "node:assert/strict";
 import { parseArgs } from "node:util";
 import { connect as connectPostgres } from "../src/backends/postgres/index.ts";
-import { checkOnce } from "../src/dashboard/server/checks/sample.ts";
+import { checkOnce } from "../src/incidents/sample.ts";
 import { connect, type Quorate, refused, saga } from "../src/index.ts";
 import { ClusterUnderTest } from "../test/support/cluster.ts";
 import { PostgresServer } from "../test/support/postgres-server.ts";

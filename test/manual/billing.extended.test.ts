@@ -7,7 +7,7 @@ import { join } from "node:path";
 import { after, before, describe, test } from "node:test";
 import { promisify } from "node:util";
 import { connect } from "../../src/backends/postgres/index.ts";
-import { checkOnce } from "../../src/dashboard/server/checks/sample.ts";
+import { checkOnce } from "../../src/incidents/sample.ts";
 import { eventually } from "../support/eventually.ts";
 import { POSTGRES, PostgresServer } from "../support/postgres-server.ts";
 import { missing } from "../support/programs.ts";

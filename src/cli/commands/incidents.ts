@@ -1,8 +1,8 @@
 /** Implements `quorate incidents`, which prints the incidents of the dashboard's overview. */
 
 import type { Command } from "commander";
-import { sampleChecks } from "../../dashboard/server/checks/sample.ts";
-import type { Check } from "../../dashboard/server/routes/attention.ts";
+import type { Check } from "../../incidents/checks.ts";
+import { sampleChecks } from "../../incidents/sample.ts";
 import { escapeControls } from "../../shared/arguments/control-characters.ts";
 import { byteStringOfText } from "../../shared/wire/byte-string.ts";
 import type { Remark } from "../../work/operations.ts";

@@ -1,7 +1,7 @@
 import { hasCode } from "../../errors.ts";
+import { awaitsLeaderForLogin, describeTimeout, endpointsIn } from "../../incidents/outage.ts";
 import { connect, type Quorate, QuorateError, type RemoteStore, type Store } from "../../index.ts";
 import { HttpError } from "./http.ts";
-import { awaitsLeaderForLogin, describeTimeout, endpointsIn } from "./outage.ts";
 import type { Connection } from "./route.ts";
 import { type KeyRange, readWritableRanges } from "./write-permissions.ts";
 

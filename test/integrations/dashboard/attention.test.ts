@@ -1,11 +1,11 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { withSightings } from "../../../src/dashboard/server/checks/sightings.ts";
 import { getOverview } from "../../../src/dashboard/server/routes/overview.ts";
 import { getTask } from "../../../src/dashboard/server/routes/task-details.ts";
 import { listTasks } from "../../../src/dashboard/server/routes/tasks.ts";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
+import { withSightings } from "../../../src/incidents/sightings.ts";
 import { addClient, countKeysRead } from "../../jobs/program.ts";
 import * as incidents from "./incident-data.ts";
 

@@ -1,7 +1,7 @@
 /** A member's status needs a login, and a login needs a quorum. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { checkOnce } from "../../../src/dashboard/server/checks/sample.ts";
+import { checkOnce } from "../../../src/incidents/sample.ts";
 import { connect, type RemoteStore } from "../../../src/index.ts";
 import { RunningCommand } from "../../cli/command.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";

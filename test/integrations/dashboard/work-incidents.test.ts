@@ -3,9 +3,9 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
 import { NonRetryableError, unavailable } from "../../../src/core.ts";
-import { checkOnce, sampleChecks } from "../../../src/dashboard/server/checks/sample.ts";
 import { getIncidentTasks } from "../../../src/dashboard/server/routes/related-tasks.ts";
 import { listStuckSagas } from "../../../src/dashboard/server/routes/transactions.ts";
+import { checkOnce, sampleChecks } from "../../../src/incidents/sample.ts";
 import { addClient, countKeysRead } from "../../jobs/program.ts";
 import { stuckSaga } from "./incident-data.ts";
 

@@ -1,8 +1,8 @@
 /** The start of the overview: incidents, failed tasks, what could not be checked, and what explains a wait. */
 
 import { type ReactNode, useState } from "react";
+import type { Check } from "../../../incidents/checks.ts";
 import type { Remark } from "../../../work/operations.ts";
-import type { Check } from "../../server/routes/attention.ts";
 import { current, href, Notice, Time } from "../components/index.ts";
 import { usePolled } from "../live.ts";
 

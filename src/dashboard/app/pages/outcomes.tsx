@@ -1,6 +1,6 @@
 /** The outcomes of transactions over time, and their participants. */
 import type { ReactNode } from "react";
-import type { Outcomes, ParticipantRow } from "../../server/routes/outcomes.ts";
+import type { Outcomes, ParticipantRow } from "../../../incidents/outcomes.ts";
 import { Badge, Card, formatCount, formatDuration, LineChart, Table, Time } from "../components/index.ts";
 import { Count, Reason } from "./work/parts.tsx";
 

@@ -1,5 +1,5 @@
 import type { ReactNode } from "react";
-import type { Outcomes, ParticipantRow } from "../../server/routes/outcomes.ts";
+import type { Outcomes, ParticipantRow } from "../../../incidents/outcomes.ts";
 import type { ServiceSummary } from "../../server/routes/usage.ts";
 import {
   Badge,

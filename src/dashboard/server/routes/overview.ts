@@ -1,9 +1,9 @@
 /** Defines the route of the home page: what needs attention, what the store is used for, totals, the largest backlogs and the latest failures. */
 
+import { type Check, runChecks } from "../../../incidents/checks.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { readTotals, type Totals } from "../../../work/operations.ts";
 import { type Query, query } from "../route.ts";
-import { type Check, runChecks } from "./attention.ts";
 import { type TaskRow, taskRow } from "./tasks.ts";
 import { readUsage, type Usage } from "./usage.ts";
 

@@ -1,9 +1,9 @@
+import { type MissingService, surveyServices } from "../../../incidents/service-survey.ts";
 import type { Instance } from "../../../index.ts";
 import { required } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { type Query, query } from "../route.ts";
 import { LISTING, type Listing, namedObjects, type Paged } from "./key-tree.ts";
-import { type MissingService, surveyServices } from "./service-survey.ts";
 import { nullIfDenied } from "./usage.ts";
 
 interface ServiceRow {

@@ -3,6 +3,8 @@
 import { hasCode } from "../../../client/context/operation-context.ts";
 import { listNames } from "../../../client/kv/list-names.ts";
 import { prefixEnd, rangeRequest } from "../../../client/kv/requests.ts";
+import { type Outcomes, readOutcomes } from "../../../incidents/outcomes.ts";
+import { unindexedStuckSagas } from "../../../incidents/unindexed-sagas.ts";
 import type { CallOptions, Quorate, SagaStatus, TransactionView } from "../../../index.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { byteString } from "../../../shared/wire/byte-string.ts";
@@ -12,7 +14,6 @@ import { PAGE_SIZE, readLiveSagas } from "../../../transactions/saga/unfinished.
 import { type Context, type Query, query } from "../route.ts";
 import { escapeBytes, unescapeBytes } from "./escaped-bytes.ts";
 import type { Paged } from "./key-tree.ts";
-import { type Outcomes, readOutcomes } from "./outcomes.ts";
 import {
   KIND,
   offersIn,
@@ -23,7 +24,6 @@ import {
   statusOf,
   typeOf,
 } from "./saga-repairs.ts";
-import { unindexedStuckSagas } from "./unindexed-sagas.ts";
 
 export interface StuckSaga extends ShownSaga {
   readonly reason: string | null;

@@ -3,14 +3,14 @@ import { hasCode } from "../../../client/context/operation-context.ts";
 import { surveyOwnership } from "../../../client/coordination/partitions/ownership.ts";
 import { listNames } from "../../../client/kv/list-names.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../client/kv/multi-read.ts";
+import { type Outcomes, readOutcomes } from "../../../incidents/outcomes.ts";
+import { surveyServices } from "../../../incidents/service-survey.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import { REALM_KEY } from "../../../transactions/coordinator/records.ts";
 import type { Context } from "../route.ts";
 import { type HolderSummary, surveyLocks } from "./lock-survey.ts";
 import type { LockKind } from "./locks.ts";
-import { type Outcomes, readOutcomes } from "./outcomes.ts";
 import { type PartitionsView, summaryOf } from "./partitions.ts";
-import { surveyServices } from "./service-survey.ts";
 
 export interface Section<Row> {
   readonly rows: readonly Row[];

@@ -1,10 +1,10 @@
 /** Reads the registry, and remembers its services, because one whose instances have all expired leaves no key. */
-import { instancesByService } from "../../../client/discovery/registry/instance-snapshot.ts";
-import { ALL_SERVICES, parseServiceKey } from "../../../client/discovery/registry/keys.ts";
-import { getPrefixOp, readNamed } from "../../../client/kv/multi-read.ts";
-import type { Instance, Quorate } from "../../../index.ts";
-import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
-import type { Context } from "../route.ts";
+import { instancesByService } from "../client/discovery/registry/instance-snapshot.ts";
+import { ALL_SERVICES, parseServiceKey } from "../client/discovery/registry/keys.ts";
+import { getPrefixOp, readNamed } from "../client/kv/multi-read.ts";
+import type { Context } from "../dashboard/server/route.ts";
+import type { Instance, Quorate } from "../index.ts";
+import { byteStringOfText } from "../shared/wire/byte-string.ts";
 
 export interface MissingService {
   readonly name: string;

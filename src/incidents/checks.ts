@@ -1,12 +1,17 @@
 /** Looks for what needs an operator's attention. Each check has bounded reads, and fails independently of the others. */
 
-import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
-import { surveyOwnership } from "../../../client/coordination/partitions/ownership.ts";
-import { getPrefixOp, readNamed } from "../../../client/kv/multi-read.ts";
-import { isError } from "../../../errors.ts";
-import type { Quorate } from "../../../index.ts";
-import { OWNERS, SLOTS } from "../../../transactions/coordinator/records.ts";
-import { BRANCHES } from "../../../transactions/store/layout.ts";
+import { hasCode, OperationContext } from "../client/context/operation-context.ts";
+import { surveyOwnership } from "../client/coordination/partitions/ownership.ts";
+import { getPrefixOp, readNamed } from "../client/kv/multi-read.ts";
+import { isUnauthenticated } from "../dashboard/server/identity.ts";
+import type { Context } from "../dashboard/server/route.ts";
+import { getCluster } from "../dashboard/server/routes/cluster.ts";
+import type { SagaName } from "../dashboard/server/routes/saga-repairs.ts";
+import { listStuckSagas } from "../dashboard/server/routes/transactions.ts";
+import { isError } from "../errors.ts";
+import type { Quorate } from "../index.ts";
+import { OWNERS, SLOTS } from "../transactions/coordinator/records.ts";
+import { BRANCHES } from "../transactions/store/layout.ts";
 import {
   causeOf,
   type Finding,
@@ -15,16 +20,11 @@ import {
   type Result,
   WORK_CHECKS,
   wholeSeconds,
-} from "../../../work/operations.ts";
-import { type Sighted, withSightings } from "../checks/sightings.ts";
-import { isUnauthenticated } from "../identity.ts";
-import { unreachableEndpoints } from "../outage.ts";
-import type { Context } from "../route.ts";
-import { getCluster } from "./cluster.ts";
+} from "../work/operations.ts";
+import { unreachableEndpoints } from "./outage.ts";
 import { readOutcomes } from "./outcomes.ts";
-import type { SagaName } from "./saga-repairs.ts";
 import { MAX_SERVICE_KEYS, missingServices, surveyServices } from "./service-survey.ts";
-import { listStuckSagas } from "./transactions.ts";
+import { type Sighted, withSightings } from "./sightings.ts";
 
 export interface Check extends Omit<Result, "findings"> {
   readonly name: string;

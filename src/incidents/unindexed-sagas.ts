@@ -3,12 +3,12 @@
  * all finished sagas for that, so a client remembers the result, and spends only a fixed share of its time on searching.
  */
 
-import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
-import { listNames } from "../../../client/kv/list-names.ts";
-import type { CallOptions, Quorate } from "../../../index.ts";
-import { inBackground } from "../../../shared/arguments/background.ts";
-import { SagaKeys } from "../../../transactions/saga/record.ts";
-import { stuckRecordsAnd } from "../../../transactions/saga/unfinished.ts";
+import { hasCode, OperationContext } from "../client/context/operation-context.ts";
+import { listNames } from "../client/kv/list-names.ts";
+import type { CallOptions, Quorate } from "../index.ts";
+import { inBackground } from "../shared/arguments/background.ts";
+import { SagaKeys } from "../transactions/saga/record.ts";
+import { stuckRecordsAnd } from "../transactions/saga/unfinished.ts";
 
 type IdsByType = ReadonlyMap<string, readonly string[]>;
 

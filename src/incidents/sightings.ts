@@ -3,8 +3,8 @@
  * has seen, so a reload of the page loses nothing.
  */
 
-import type { Quorate } from "../../../index.ts";
-import type { Finding } from "../../../work/operations.ts";
+import type { Quorate } from "../index.ts";
+import type { Finding } from "../work/operations.ts";
 
 export interface Sighted extends Finding {
   /** When this client first saw it, in Unix milliseconds. */

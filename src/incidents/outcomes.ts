@@ -1,5 +1,5 @@
 /** Turns the end of the audit log into outcomes over time, and decides which participants keep failing. */
-import type { Context } from "../route.ts";
+import type { Context } from "../dashboard/server/route.ts";
 import { type Batch, readAuditTail } from "./audit-tail.ts";
 import { missingServices } from "./service-survey.ts";
 

@@ -1,6 +1,6 @@
 /** Says why the store has not responded. A timeout alone does not tell a lost quorum from an endpoint that is down. */
-import type { Quorate, RemoteStore, Store } from "../../index.ts";
-import { MEMBER_STARTING } from "../../shared/wire/etcd-errors.ts";
+import type { Quorate, RemoteStore, Store } from "../index.ts";
+import { MEMBER_STARTING } from "../shared/wire/etcd-errors.ts";
 
 /** Returns each endpoint with its error, or undefined if the client is connected to one, or has no endpoints. */
 export function unreachableEndpoints(q: Quorate): string | undefined {

@@ -2,13 +2,13 @@
  * Reads the end of the transactions' audit log. Its keys never change, so each is read once and kept as a summary, which
  * all visitors with the same client share.
  */
-import { readKeys, readNamed } from "../../../client/kv/multi-read.ts";
-import { getOp, prefixEnd } from "../../../client/kv/requests.ts";
-import type { Quorate } from "../../../index.ts";
-import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
-import { AUDIT, type AuditEntry, auditEntriesOf, auditKeyAt } from "../../../transactions/coordinator/records.ts";
-import { withoutTimeoutAdvice } from "../advice.ts";
-import type { Context } from "../route.ts";
+import { readKeys, readNamed } from "../client/kv/multi-read.ts";
+import { getOp, prefixEnd } from "../client/kv/requests.ts";
+import { withoutTimeoutAdvice } from "../dashboard/server/advice.ts";
+import type { Context } from "../dashboard/server/route.ts";
+import type { Quorate } from "../index.ts";
+import type { ByteString, KeyValue } from "../shared/wire/kv.ts";
+import { AUDIT, type AuditEntry, auditEntriesOf, auditKeyAt } from "../transactions/coordinator/records.ts";
 
 /** One participant's attempts in a batch. */
 export interface Share {

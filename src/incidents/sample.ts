@@ -1,10 +1,10 @@
 /** Repeats the checks for a caller that has no earlier ones, until a finding that lasts has become an incident. */
 
 import { setMaxListeners } from "node:events";
-import { OperationContext } from "../../../client/context/operation-context.ts";
-import type { Quorate } from "../../../index.ts";
-import { GRACE_MS } from "../../../work/operations.ts";
-import { type Check, runChecks } from "../routes/attention.ts";
+import { OperationContext } from "../client/context/operation-context.ts";
+import type { Quorate } from "../index.ts";
+import { GRACE_MS } from "../work/operations.ts";
+import { type Check, runChecks } from "./checks.ts";
 import { MIN_SIGHTINGS } from "./sightings.ts";
 
 const INTERVAL_MS = 2_500;
