@@ -4,11 +4,11 @@
  */
 import { readKeys, readNamed } from "../client/kv/multi-read.ts";
 import { getOp, prefixEnd } from "../client/kv/requests.ts";
-import { withoutTimeoutAdvice } from "../dashboard/server/advice.ts";
-import type { Context } from "../dashboard/server/route.ts";
 import type { Quorate } from "../index.ts";
 import type { ByteString, KeyValue } from "../shared/wire/kv.ts";
 import { AUDIT, type AuditEntry, auditEntriesOf, auditKeyAt } from "../transactions/coordinator/records.ts";
+import type { CheckContext } from "./context.ts";
+import { withoutTimeoutAdvice } from "./outage.ts";
 
 /** One participant's attempts in a batch. */
 export interface Share {
@@ -74,7 +74,7 @@ const NO_SHARE: Share = {
 
 const memories = new WeakMap<Quorate, Memory>();
 
-export async function readAuditTail(context: Context): Promise<Tail> {
+export async function readAuditTail(context: CheckContext): Promise<Tail> {
   const { q } = context;
   const memory: Memory = memories.get(q) ?? { batches: new Map() };
   memories.set(q, memory);
@@ -92,7 +92,7 @@ export async function readAuditTail(context: Context): Promise<Tail> {
   return { batches, since };
 }
 
-async function refresh(memory: Memory, now: number, { q, call }: Context): Promise<void> {
+async function refresh(memory: Memory, now: number, { q, call }: CheckContext): Promise<void> {
   const { batches, last } = memory;
   const range = { rangeEnd: prefixEnd(AUDIT) };
   const starts = PERIODS_MS.map((ms) => Math.max(0, now - ms));

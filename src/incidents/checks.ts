@@ -3,11 +3,6 @@
 import { hasCode, OperationContext } from "../client/context/operation-context.ts";
 import { surveyOwnership } from "../client/coordination/partitions/ownership.ts";
 import { getPrefixOp, readNamed } from "../client/kv/multi-read.ts";
-import { isUnauthenticated } from "../dashboard/server/identity.ts";
-import type { Context } from "../dashboard/server/route.ts";
-import { getCluster } from "../dashboard/server/routes/cluster.ts";
-import type { SagaName } from "../dashboard/server/routes/saga-repairs.ts";
-import { listStuckSagas } from "../dashboard/server/routes/transactions.ts";
 import { isError } from "../errors.ts";
 import type { Quorate } from "../index.ts";
 import { OWNERS, SLOTS } from "../transactions/coordinator/records.ts";
@@ -21,10 +16,14 @@ import {
   WORK_CHECKS,
   wholeSeconds,
 } from "../work/operations.ts";
+import { readCluster } from "./cluster.ts";
+import type { CheckContext } from "./context.ts";
+import { isUnauthenticated } from "./context.ts";
 import { unreachableEndpoints } from "./outage.ts";
 import { readOutcomes } from "./outcomes.ts";
 import { MAX_SERVICE_KEYS, missingServices, surveyServices } from "./service-survey.ts";
 import { type Sighted, withSightings } from "./sightings.ts";
+import { findStuckSagas, type SagaName } from "./stuck-sagas.ts";
 
 export interface Check extends Omit<Result, "findings"> {
   readonly name: string;
@@ -41,7 +40,7 @@ const CLUSTER = "The cluster";
 const MAX_KEYS = 2_000;
 const MAX_FINDINGS = 100;
 
-type Part = (context: Context) => Promise<Result>;
+type Part = (context: CheckContext) => Promise<Result>;
 
 const CHECKS: readonly (Pick<Check, "name" | "page" | "params"> & { readonly parts: readonly Part[] })[] = [
   { name: "Members", page: "cluster", parts: [checkMembers] },
@@ -61,7 +60,7 @@ const CHECKS: readonly (Pick<Check, "name" | "page" | "params"> & { readonly par
 /** By client: what the members last reported, if that was a lost quorum. */
 const lostQuorums = new WeakMap<Quorate, { readonly findings: readonly Finding[]; readonly at: number }>();
 
-export function runChecks(context: Context): Promise<Check[]> {
+export function runChecks(context: CheckContext): Promise<Check[]> {
   return Promise.all(
     CHECKS.map(async ({ parts, ...check }): Promise<Check> => {
       const results = await Promise.all(parts.map((part) => part(context)));
@@ -84,7 +83,7 @@ function bounded(part: Part): Part {
   return (context) => withTimeout(part, context).catch(failureOf);
 }
 
-async function withTimeout(part: Part, context: Context): Promise<Result> {
+async function withTimeout(part: Part, context: CheckContext): Promise<Result> {
   using ctx = new OperationContext(context.q.store.clock, { ...context.call, timeoutMs: TIMEOUT_MS });
   // A check that times out is aborted with the request, once the response is sent.
   return await ctx.race(part(context));
@@ -99,7 +98,7 @@ function failureOf(error: unknown): Result {
 }
 
 /** A cluster without a quorum does not always report its status in time, and that must not end its incident. */
-async function checkMembers(context: Context): Promise<Result> {
+async function checkMembers(context: CheckContext): Promise<Result> {
   const { q } = context;
   if (q.store.databaseServer !== undefined) return { findings: [], unknown: null };
   try {
@@ -130,8 +129,8 @@ function withoutReport(q: Quorate): Finding[] {
   return last.findings.map((each) => ({ ...each, problem: `${each.problem} (as last reported, ${age} ago)` }));
 }
 
-async function readMembers(context: Context): Promise<Result> {
-  const { members, leader, readMs, leaderless = [] } = await getCluster.run({}, context);
+async function readMembers(context: CheckContext): Promise<Result> {
+  const { members, leader, readMs, leaderless = [] } = await readCluster(context);
   const findings: Finding[] = [];
   const add = (subject: string, problem: string): number => findings.push({ subject, problem, graceMs: GRACE_MS });
   const hasLeader = leader !== null || members.some(({ status }) => status?.isLeader === true);
@@ -154,7 +153,7 @@ async function readMembers(context: Context): Promise<Result> {
   return { findings, unknown: uncontacted > 0 ? `${uncontacted} of ${members.length} were not contacted` : null };
 }
 
-async function checkParticipants(context: Context): Promise<Result> {
+async function checkParticipants(context: CheckContext): Promise<Result> {
   const { participants } = await readOutcomes(context);
   const missing = new Set(missingServices(context.q).map(({ name }) => name));
   const findings = participants
@@ -169,7 +168,7 @@ async function checkParticipants(context: Context): Promise<Result> {
   return { findings, unknown: null };
 }
 
-async function checkTransactions({ q, call }: Context): Promise<Result> {
+async function checkTransactions({ q, call }: CheckContext): Promise<Result> {
   const ops = [SLOTS, OWNERS, BRANCHES].map((key) => getPrefixOp(key, { countOnly: true, maxCount: MAX_KEYS + 1 }));
   if ((await readNamed(q.store, { ops }, call)).ops.some(({ count }) => count > MAX_KEYS))
     return { findings: [], unknown: `there are more than ${MAX_KEYS} records` };
@@ -183,8 +182,8 @@ async function checkTransactions({ q, call }: Context): Promise<Result> {
   return { findings, unknown: null };
 }
 
-async function checkSagas(kind: SagaName["kind"], context: Context): Promise<Result> {
-  const { rows, next, isSearching } = await listStuckSagas.run({ kind }, context);
+async function checkSagas(kind: SagaName["kind"], context: CheckContext): Promise<Result> {
+  const { rows, next, isSearching } = await findStuckSagas(kind, "", context);
   const findings = rows.map(({ type, id, reason, unmatched }) => ({
     subject: `${kind === "tcc" ? "Try-confirm-cancel" : "Saga"} ${type} ${id}`,
     problem: unmatched ? "is stuck: no running definition matches it" : "is stuck",
@@ -199,7 +198,7 @@ async function checkSagas(kind: SagaName["kind"], context: Context): Promise<Res
   return { findings, unknown: next === null ? null : "only the first page was read" };
 }
 
-async function checkServices(context: Context): Promise<Result> {
+async function checkServices(context: CheckContext): Promise<Result> {
   const { services, isTruncated } = await surveyServices(context);
   const findings = [...services].flatMap(([name, instances]): Finding[] => {
     // Draining and maintenance are deliberate.
@@ -211,7 +210,7 @@ async function checkServices(context: Context): Promise<Result> {
   return { findings, unknown: isTruncated ? `only the first ${MAX_SERVICE_KEYS} keys were read` : null };
 }
 
-async function checkPartitions({ q, call }: Context): Promise<Result> {
+async function checkPartitions({ q, call }: CheckContext): Promise<Result> {
   // Throws if the user may not list the sets. The survey would report none.
   await readNamed(q.store, { first: getPrefixOp("partitions/", { limit: 1, keysOnly: true, maxCount: 0 }) }, call);
   const { sets, isTruncated } = await surveyOwnership(q.store, call);

@@ -24,3 +24,8 @@ export function describeTimeout(q: Quorate | undefined, timeoutMs: number): stri
   const cause = (q && unreachableEndpoints(q)) ?? "check that it is reachable and has a quorum";
   return `the store did not respond in ${timeoutMs / 1_000} s: ${cause}`;
 }
+
+/** A timeout's remedy is for the author of the call. It does not help an operator whose store or service is down. */
+export function withoutTimeoutAdvice(message: string): string {
+  return message.replace(/: (?:raise|increase) timeoutMs, or retry later/g, "");
+}

@@ -1,6 +1,7 @@
 /** Turns the end of the audit log into outcomes over time, and decides which participants keep failing. */
-import type { Context } from "../dashboard/server/route.ts";
+
 import { type Batch, readAuditTail } from "./audit-tail.ts";
+import type { CheckContext } from "./context.ts";
 import { missingServices } from "./service-survey.ts";
 
 type Counts = Record<"committed" | "aborted" | "unknown", number>;
@@ -43,7 +44,7 @@ const MIN_CHART_MS = 30_000;
 const BUCKETS_MS = [5_000, 10_000, 30_000];
 const MAX_BUCKETS = 36;
 
-export async function readOutcomes(context: Context): Promise<Outcomes> {
+export async function readOutcomes(context: CheckContext): Promise<Outcomes> {
   const { batches, since } = await readAuditTail(context);
   const now = context.q.store.clock.wallClock();
   const covered = batches.filter(({ at }) => at >= since);

@@ -29,7 +29,7 @@ export async function checkOnce(q: Quorate): Promise<Check[]> {
   const controller = new AbortController();
   setMaxListeners(0, controller.signal);
   try {
-    return await runChecks({ q, call: { signal: controller.signal, timeoutMs: TIMEOUT_MS }, connection: undefined });
+    return await runChecks({ q, call: { signal: controller.signal, timeoutMs: TIMEOUT_MS } });
   } finally {
     // A check that has timed out leaves reads in flight.
     controller.abort();

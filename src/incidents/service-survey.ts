@@ -2,9 +2,9 @@
 import { instancesByService } from "../client/discovery/registry/instance-snapshot.ts";
 import { ALL_SERVICES, parseServiceKey } from "../client/discovery/registry/keys.ts";
 import { getPrefixOp, readNamed } from "../client/kv/multi-read.ts";
-import type { Context } from "../dashboard/server/route.ts";
 import type { Instance, Quorate } from "../index.ts";
 import { byteStringOfText } from "../shared/wire/byte-string.ts";
+import type { CheckContext } from "./context.ts";
 
 export interface MissingService {
   readonly name: string;
@@ -27,7 +27,7 @@ const MAX_NAME = 256;
 /** By client, so that no visitor learns a name through another user's permissions. */
 const memories = new WeakMap<Quorate, Map<string, { readonly at: number; readonly isMissing: boolean }>>();
 
-export async function surveyServices({ q, call }: Context): Promise<Survey> {
+export async function surveyServices({ q, call }: CheckContext): Promise<Survey> {
   const read = getPrefixOp(ALL_SERVICES, { limit: MAX_SERVICE_KEYS, maxCount: 0 });
   const { all } = await readNamed(q.store, { all: read }, call);
   const services = new Map(instancesByService(all.kvs));

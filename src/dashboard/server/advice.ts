@@ -22,8 +22,3 @@ export const AS_BUTTONS: Wording = {
     return `"${BUTTONS[remedy.action]}"${step}${page}`;
   },
 };
-
-/** A timeout's remedy is for the author of the call. It does not help an operator whose store or service is down. */
-export function withoutTimeoutAdvice(message: string): string {
-  return message.replace(/: (?:raise|increase) timeoutMs, or retry later/g, "");
-}

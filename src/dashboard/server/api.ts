@@ -2,13 +2,14 @@
 
 import { setMaxListeners } from "node:events";
 import { hasCode } from "../../errors.ts";
+import { isUnauthenticated } from "../../incidents/context.ts";
 import { describeTimeout } from "../../incidents/outage.ts";
 import { inBackground } from "../../shared/arguments/background.ts";
 import { checkOptions, required, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { AccessToken } from "./access-token.ts";
 import { HttpError, type Incoming, jsonReply, type Reply, readJson } from "./http.ts";
-import { Identity, isUnauthenticated } from "./identity.ts";
+import { Identity } from "./identity.ts";
 import type { Input, SessionInfo } from "./protocol.ts";
 import type { Context, Route } from "./route.ts";
 import * as routes from "./routes/index.ts";

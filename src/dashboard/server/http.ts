@@ -1,9 +1,10 @@
 /** Reads JSON requests, and builds responses with the dashboard's security headers. */
 
 import { GrpcStatus, isError, QuorateError } from "../../errors.ts";
+import { withoutTimeoutAdvice } from "../../incidents/outage.ts";
 import type { Chunks, Reply, ServedRequest } from "../../shared/node/http-adapter.ts";
 import { messageIn } from "../../work/display.ts";
-import { AS_BUTTONS, withoutTimeoutAdvice } from "./advice.ts";
+import { AS_BUTTONS } from "./advice.ts";
 
 export interface Incoming extends ServedRequest {
   /** The path below the base path, without a leading slash. */

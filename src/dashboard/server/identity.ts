@@ -1,4 +1,5 @@
 import { hasCode } from "../../errors.ts";
+import { isUnauthenticated } from "../../incidents/context.ts";
 import { awaitsLeaderForLogin, describeTimeout, endpointsIn } from "../../incidents/outage.ts";
 import { connect, type Quorate, QuorateError, type RemoteStore, type Store } from "../../index.ts";
 import { HttpError } from "./http.ts";
@@ -124,8 +125,4 @@ export class Identity {
     const down = status.members.filter(({ error }) => error !== null).map(({ name, id }) => name || id);
     return `. It has no leader, which a login needs${down.length > 0 ? `. Unreachable: ${down.join(", ")}` : ""}`;
   }
-}
-
-export function isUnauthenticated(error: unknown): boolean {
-  return error instanceof QuorateError && (error.code === "UNAUTHENTICATED" || error.code === "USER_EMPTY");
 }

@@ -1,5 +1,7 @@
 /** Defines the dashboard's API routes. Each is served as `POST api/<export name>`, with JSON in and out. */
-import type { Codec, ConnectOptions, Quorate } from "../../index.ts";
+
+import type { CheckContext } from "../../incidents/context.ts";
+import type { Codec, ConnectOptions } from "../../index.ts";
 import type { Spec } from "../../shared/arguments/check.ts";
 import { HttpError } from "./http.ts";
 
@@ -9,11 +11,7 @@ export interface Connection {
   readonly options: ConnectOptions;
 }
 
-export interface Context {
-  /** A client with the permissions of the user who sent the request. */
-  readonly q: Quorate;
-  /** Options for library calls. The signal aborts on timeout and, for a query, when the browser disconnects. */
-  readonly call: { readonly signal: AbortSignal; readonly timeoutMs: number };
+export interface Context extends CheckContext {
   /** Undefined if the application supplied the client. */
   readonly connection: Connection | undefined;
   /** The codec with the dashboard's `encryptionKeys`. */

@@ -1,6 +1,6 @@
 import type { ReactNode } from "react";
+import type { ClusterView } from "../../../incidents/cluster.ts";
 import type { ClusterMember } from "../../../index.ts";
-import type { ClusterView } from "../../server/routes/cluster.ts";
 import {
   Badge,
   Card,

@@ -1,6 +1,7 @@
 import type { ReactNode } from "react";
+import type { SagaName, ShownSaga } from "../../../incidents/stuck-sagas.ts";
 import type { SagaStatus } from "../../../index.ts";
-import type { SagaName, SagaOffer, ShownSaga } from "../../server/routes/saga-repairs.ts";
+import type { SagaOffer } from "../../server/routes/saga-repairs.ts";
 import {
   Action,
   Badge,

@@ -1,6 +1,6 @@
 /** The overview's summary of what the store is used for. It leaves out what is unused. */
 import type { ReactNode } from "react";
-import type { ClusterView } from "../../server/routes/cluster.ts";
+import type { ClusterView } from "../../../incidents/cluster.ts";
 import type { HolderSummary } from "../../server/routes/lock-survey.ts";
 import type { Overview } from "../../server/routes/overview.ts";
 import type { Section, Usage } from "../../server/routes/usage.ts";

@@ -1,6 +1,6 @@
 /** Decides what a page offers for a stuck saga, and defines the routes that retry and cancel one. */
 
-import type { Quorate, SagaStatus, SagaType } from "../../../index.ts";
+import { type SagaName, type ShownSaga, statusOf, typeOf } from "../../../incidents/stuck-sagas.ts";
 import { type Rule, required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { RunningDefinitions } from "../../../transactions/saga/definitions.ts";
@@ -8,32 +8,12 @@ import { SagaKeys } from "../../../transactions/saga/record.ts";
 import { UnmatchedSagas } from "../../../transactions/saga/unmatched.ts";
 import { type Action, action, type Context, changed, type Guard } from "../route.ts";
 
-export interface SagaName {
-  readonly kind: "saga" | "tcc";
-  readonly type: string;
-  readonly id: string;
-}
-
 /** The action that can succeed, or why none can. */
 export type SagaOffer = "retry" | "cancel" | "cancelling" | "needsDefinition";
-
-export interface ShownSaga extends SagaName {
-  readonly startedAt: number;
-  /** The length of its audit log. */
-  readonly repairs: number;
-}
 
 export const KIND: Rule = required(is.oneOf("saga", "tcc"));
 export const SAGA: Spec<SagaName> = { kind: KIND, type: required(is.text), id: required(is.text) };
 const SHOWN: Spec<ShownSaga> = { ...SAGA, startedAt: required(is.number(0)), repairs: required(is.integer(0)) };
-
-export function typeOf(q: Quorate, { kind, type }: SagaName): SagaType<unknown, unknown> {
-  return (kind === "tcc" ? q.tcc : q.sagas).type(type);
-}
-
-export function statusOf(name: SagaName, { q, call }: Context): Promise<SagaStatus<unknown>> {
-  return typeOf(q, name).handle(name.id).printableStatus(false, call);
-}
 
 /** Call the result for one stuck saga at a time. It looks for the definitions of each type once. */
 export function offersIn({ q, call }: Context): (name: SagaName, unmatched?: boolean) => Promise<SagaOffer> {
