@@ -6,6 +6,7 @@ import { join, posix } from "node:path";
 import { cruise } from "dependency-cruiser";
 import {
   ENTRY_POINTS,
+  FOLDERS,
   FRONT_ENDS,
   isTestCode,
   MODULES,
@@ -22,6 +23,8 @@ const TASKS = "src/work/tasks";
 const FRONT_END = `^src/(${FRONT_ENDS.join("|")})/`;
 /** The members through which a public handle reaches a type's keys and formats without an import. */
 const TYPE_INTERNALS = /\b(typeContext|childType)\b/;
+/** The queue's methods that write a task. */
+const TASK_SENDS = /[qQ]ueue\.(sendWith|sendBulk|sendTogether|stage)\(/;
 /** It has its own compiler settings, and no other source imports it. */
 const BROWSER_APP = "src/dashboard/app";
 const NEST = "node_modules/@nestjs/";
@@ -67,6 +70,12 @@ export async function checkImports(root) {
     if (hasNoLayer) {
       problems.push(`${file}: its folder has no layer; add it to tools/layers.mjs`);
     }
+    if (!hasNoLayer && inside !== undefined && !FOLDERS.some((folder) => file.startsWith(`src/${folder}/`)))
+      problems.push(`${file}: its folder is not in FOLDERS; add it to tools/layers.mjs`);
+    if (file.startsWith("src/work/") && file !== `${TASKS}/submit/commit.ts` && !isTestCode(file)) {
+      const [, name] = TASK_SENDS.exec(readFileSync(join(root, file), "utf8")) ?? [];
+      if (name !== undefined) problems.push(`${file}: it calls ${name}; submit through ${TASKS}/submit/commit.ts`);
+    }
     if (new RegExp(FRONT_END).test(file) && !isTestCode(file)) {
       const [name] = TYPE_INTERNALS.exec(readFileSync(join(root, file), "utf8")) ?? [];
       if (name !== undefined) problems.push(`${file}: it uses ${name}; move that code to src/work/operations/`);
@@ -93,7 +102,9 @@ const RULE_DESCRIPTIONS = {
   "peer-package": "import only the types of a peer dependency, and load its code with loadPeer",
   unresolved: "the import cannot be resolved",
   "to-test": "shipped code must not import test code",
-  "client-to-server": "of the shipped client code, only api may import the server",
+  "folder-order": "a folder of src/ may import only from earlier ones; see FOLDERS in tools/layers.mjs",
+  "backend-to-server": "a backend must not import the server",
+  "work-to-operations": "operations/ is above the rest of work/; move the code that both need down",
   "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_LAYERS in tools/layers.mjs",
   "queue-folders": "a folder of queue/ may import only from earlier ones; see QUEUE_FOLDERS in tools/layers.mjs",
   "work-entries": "a front end may import only WORK_ENTRIES of tools/layers.mjs; add its logic to work/operations/",
@@ -135,10 +146,16 @@ function rules() {
     ),
     // Only Nest applications load quorate/nestjs, and its decorators need Nest at import time.
     forbidden("peer-package", { path: "^src/(?!integrations/nestjs/)" }, { path: NEST }),
+    ...FOLDERS.slice(0, -1).map((folder, at) => {
+      const later = `^src/(${FOLDERS.slice(at + 1).join("|")})/`;
+      const from = { path: `^src/${folder}/`, pathNot: [TEST_CODE, later] };
+      return forbidden("folder-order", from, { path: later });
+    }),
+    forbidden("backend-to-server", { path: "^src/backends/", pathNot: TEST_CODE }, { path: "^src/(server|embedded)/" }),
     forbidden(
-      "client-to-server",
-      { path: "^src/(client/(?!api/)|work/|transactions/|backends/)", pathNot: TEST_CODE },
-      { path: "^src/server/" },
+      "work-to-operations",
+      { path: "^src/work/(?!operations/)", pathNot: workEntries },
+      { path: "^src/work/operations/" },
     ),
     forbidden(
       "queue-to-tasks",

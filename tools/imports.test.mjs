@@ -37,6 +37,7 @@ const CLEAN = {
   "src/simulator/cluster/world.ts": 'import "../../server/replica/replica.ts";',
   "src/work/tasks/tasks.ts": "export {};",
   "src/work/queue/queue.ts": "export {};",
+  "src/work/operations/operator.ts": "export {};",
   "src/work/operations.ts": 'import "./tasks/tasks.ts";',
   "src/cli/task.ts": 'import "../work/operations.ts"; import type { r } from "../index.ts";',
   "src/work/tasks/run/scheduler.ts": "export {};",
@@ -157,15 +158,25 @@ const VIOLATIONS = [
     "the client importing the server",
     "src/client/kv/a.ts",
     'import "../../server/state-machine/tree.ts";',
-    "client-to-server",
+    "folder-order",
   ],
+  ["work importing the server", "src/work/queue/a.ts", 'import "../../server/replica/replica.ts";', "folder-order"],
+  [
+    "a backend importing the server",
+    "src/backends/a.ts",
+    'import "../server/replica/replica.ts";',
+    "backend-to-server",
+  ],
+  ["tasks importing operations", "src/work/tasks/a.ts", 'import "../operations/operator.ts";', "work-to-operations"],
   ["an import of a missing file", "src/server/persistence/a.ts", 'import "./gone.ts";', "unresolved"],
 ];
 for (const [name, path, text, rule] of VIOLATIONS) {
   test(`reports ${name}`, async () => {
     const problems = await problemsWith({ [path]: text });
-    assert.equal(problems.length, 1, problems.join("\n"));
-    assert.ok(problems[0].startsWith(`${path} -> `) && problems[0].includes(`: ${rule} (`), problems[0]);
+    // An import from a later folder can also be one from a higher layer.
+    const others = rule === "folder-order" ? problems : problems.filter((each) => !each.includes(": folder-order ("));
+    assert.equal(others.length, 1, problems.join("\n"));
+    assert.ok(others[0].startsWith(`${path} -> `) && others[0].includes(`: ${rule} (`), others[0]);
   });
 }
 
@@ -186,6 +197,12 @@ test("reports a module without a layer", async () => {
 test("reports a folder of tasks/ without a layer", async () => {
   assert.deepEqual(await problemsWith({ "src/work/tasks/run/utils/a.ts": "export {};" }), [
     "src/work/tasks/run/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
+  ]);
+});
+
+test("reports a submission that bypasses submit/commit.ts", async () => {
+  assert.deepEqual(await problemsWith({ "src/work/tasks/a.ts": "export const f = (queue) => queue.sendBulk([]);" }), [
+    "src/work/tasks/a.ts: it calls sendBulk; submit through src/work/tasks/submit/commit.ts",
   ]);
 });
 

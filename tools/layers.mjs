@@ -1,6 +1,29 @@
 // The layers of src/. Add a new module here; imports.mjs and purity.mjs enforce the table.
 
 /**
+ * The folders of src/, lowest first. Shipped code imports only from its own folder and from earlier ones. The dashboard
+ * uses an integration, and the module for NestJS serves the dashboard, so that module has a place of its own.
+ */
+export const FOLDERS = [
+  "shared",
+  "client",
+  "transactions",
+  "work",
+  "brokers",
+  "server",
+  "embedded",
+  "api",
+  "backends",
+  "simulator",
+  "incidents",
+  "integrations",
+  "dashboard",
+  "integrations/nestjs",
+  "testkit",
+  "cli",
+];
+
+/**
  * Each module and its layer. A module imports (types included) only from lower layers, and from the modules of its own
  * layer that `sameLayer` lists. A subfolder may have a lower layer of its own, as `transactions/protocol` does.
  *
@@ -10,7 +33,8 @@ export const MODULES = {
   cli: { layer: 10 },
   testkit: { layer: 10 },
   "integrations/nestjs": { layer: 10, usesEntryPoints: true },
-  "dashboard/server": { layer: 9, usesEntryPoints: true, sameLayer: ["integrations/encryption"] },
+  "dashboard/server": { layer: 9, usesEntryPoints: true, sameLayer: ["integrations/encryption", "incidents"] },
+  incidents: { layer: 9 },
   "integrations/monitoring": { layer: 9 },
   "integrations/isolated": { layer: 9 },
   "integrations/http": { layer: 9 },
@@ -19,6 +43,7 @@ export const MODULES = {
   "simulator/cluster": { layer: 9 },
   backends: { layer: 9 },
   api: { layer: 8 },
+  brokers: { layer: 8, sameLayer: ["client/drivers"] },
   "client/drivers": { layer: 8 },
   "client/coordination": { layer: 7 },
   transactions: { layer: 7 },
@@ -29,11 +54,12 @@ export const MODULES = {
   "client/session": { layer: 6, sameLayer: ["client/telemetry"] },
   "client/codec": { layer: 6 },
   "client/telemetry": { layer: 6 },
+  embedded: { layer: 5 },
   "client/kv": { layer: 5 },
   "client/drivers/policy": { layer: 5 },
   "client/drivers/postgres": { layer: 5 },
   "client/connection": { layer: 4 },
-  "server/member": { layer: 4, sameLayer: ["client/connection"] },
+  "server/member": { layer: 4 },
   "client/context": { layer: 3 },
   "server/replica": { layer: 3 },
   "server/persistence": { layer: 2 },
@@ -63,7 +89,7 @@ export const TASK_LAYERS = [
   // `legacy` reads the store, and the later layers call it.
   ["store/options", "store", "store/steps", "legacy"],
   ["admin/messages", "admin/changes", "admin/repair", "admin/listing"],
-  ["submit", "limits"],
+  ["submit", "limits", "views", "bulk"],
   ["run/errors", "run/guesses", "run/log", "run", "run/divergence", "run/steps"],
   ["worker/shared", "worker/services", "worker/attempt", "worker", "worker/replay"],
 ];
@@ -75,7 +101,7 @@ export const QUEUE_FOLDERS = ["store", "fleet", "claims", "delivery", "eager", "
  * The modules through which operators act. Of `work`, they import only `WORK_ENTRIES`, so that each rule about stored
  * tasks has one implementation. They take the public types from the package's entry points.
  */
-export const FRONT_ENDS = ["cli", "dashboard/server", "integrations/http"];
+export const FRONT_ENDS = ["cli", "dashboard/server", "incidents", "integrations/http"];
 
 /** The entry files of `work`, at most five. */
 export const WORK_ENTRIES = ["operations.ts", "inputs.ts", "display.ts", "hosting.ts", "backup.ts"];
