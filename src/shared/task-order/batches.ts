@@ -63,7 +63,7 @@ async function retryRounds(read: ReadLinks, tasks: readonly TaskReference[]): Pr
   return rounds;
 }
 
-/** The steps of `bulk-cancel.ts`. They leave out the finished tasks, and can have ancestors that are not selected. */
+/** The steps of `work/tasks/bulk/cancel.ts`. They leave out the finished tasks, and can have ancestors that are not selected. */
 async function cancelRounds(read: ReadLinks, tasks: readonly ShownTask[]): Promise<Round[]> {
   const inStep = Map.groupBy(tasks, ({ state, stage }) => (state === "blocked" ? stage : state));
   const steps = [await dependantsFirst(read, inStep.get("blockedByDependencies") ?? [])];

@@ -156,7 +156,7 @@ export class Enqueuer {
     );
   }
 
-  /** Takes the call's turn among those whose tasks are ordered, until it is disposed of; see `submitting-tasks.ts`. */
+  /** Takes the call's turn among those whose tasks are ordered, until it is disposed of; see `submit/relay.ts`. */
   #beginRelays(what: string, client: SqlClient, target: TaskTypeContext): Relays {
     const type = this.#typeOf(submittingTypeOf(target.type));
     const call = this.#begin(what, client, "task", type.name);

@@ -19,6 +19,8 @@ import type { TaskTypeContext } from "./type-context.ts";
 /** Resolves with true if the check should run again. */
 export type Check = (name: string, ctx: OperationContext) => Promise<boolean>;
 
+type Repetition = { readonly startsNow?: boolean; readonly unchangedMs?: number };
+
 const WARN_AFTER_MS = 10_000;
 /** Bounds the memory and the requests in flight when thousands of names need a check at once. */
 const MAX_CONCURRENT_CHECKS = 256;
@@ -77,7 +79,7 @@ export class CheckLoop {
   }
 
   /** Runs the check every `ms`, if `isOwnDuty` then says that it is up to this worker. */
-  every(ms: number, isOwnDuty: () => boolean, { startsNow = false, unchangedMs = ms } = {}): void {
+  every(ms: number, isOwnDuty: () => boolean, { startsNow, unchangedMs = ms }: Repetition = {}): void {
     if (startsNow && isOwnDuty()) this.notify("");
     this.after(ms, () => this.every(ms, isOwnDuty, { startsNow: true, unchangedMs }), unchangedMs);
   }

@@ -1,14 +1,15 @@
 /** Prepares the end of a task that no handler runs: a cancellation, the failure of a dependency, or an unreadable message. */
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
+import { readKeys } from "../../../../client/kv/multi-read.ts";
 import type { Change } from "../../format/events.ts";
 import type { Task } from "../../format/stage.ts";
 import type { StepData } from "../../format/steps/step-format.ts";
-import type { FinishedRecord, History } from "../../format/task/record.ts";
+import type { FinishedRecord, History, UniqueKey } from "../../format/task/record.ts";
+import { decodeMarker } from "../../format/unique-marker.ts";
 import { readOpenHistory } from "../../store/history.ts";
 import { archiveUnclaimed } from "../../store/steps/read-steps.ts";
 import { changeOf, commit } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { successorOf } from "../../submit/replace.ts";
 
 /**
  * Writes the chunks of the task's outcome, and returns the change that finishes it.
@@ -45,4 +46,16 @@ export async function finishUnclaimed(
     await commit(typeContext, [{ compare: unchanged, success: [chunk], wakeKeys: [] }], ctx);
   }
   return change;
+}
+
+/** Returns the task that has taken the key of a cancelled one. */
+export async function successorOf(
+  { store, keys }: TaskTypeContext,
+  id: string,
+  { name }: UniqueKey,
+  ctx: OperationContext,
+): Promise<Pick<History, "replacedBy">> {
+  const key = keys.uniqueMarker(name);
+  const marker = decodeMarker((await readKeys(store, [key], ctx)).get(key));
+  return marker === null || marker.id === id ? {} : { replacedBy: marker.id };
 }

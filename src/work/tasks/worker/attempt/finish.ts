@@ -6,6 +6,7 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
 import { cancelChildrenIn } from "../../admin/changes/cancel.ts";
+import { successorOf } from "../../admin/changes/finish-unclaimed.ts";
 import type { Change, Finishing } from "../../format/events.ts";
 import { delaySendersOp } from "../../format/steps/step-archive.ts";
 import { pendingIn } from "../../format/steps/step-format.ts";
@@ -14,7 +15,6 @@ import type { FinishedRecord, History, Job } from "../../format/task/record.ts";
 import type { StepLog } from "../../run/log/step-log.ts";
 import { warnUnreceived } from "../../store/steps/unreceived.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { successorOf } from "../../submit/replace.ts";
 import { failDeliveries } from "./failed-deliveries.ts";
 
 /** Additional writes that are committed with a task's final record. */
