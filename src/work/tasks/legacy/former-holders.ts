@@ -6,7 +6,7 @@ import { prefixRange } from "../../../client/kv/requests.ts";
 import { scanValues } from "../../../client/kv/value-scan.ts";
 import { batchesOf } from "../../storage/bulk.ts";
 import type { OpenRecord } from "../format/task/record.ts";
-import { HOLDERS_PER_READ, unfinishedHolders } from "../store/former-holders.ts";
+import { HOLDERS_PER_READ, unfinishedHolders } from "../store/steps/former-holders.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 const TYPES_PER_READ = 64;

@@ -14,7 +14,7 @@ import { cancels } from "../format/task/format.ts";
 import { encodeLimitKey } from "../format/task/keys.ts";
 import type { UniqueKey } from "../format/task/record.ts";
 import { relayKeyOf, submittingTypeOf } from "../format/task/sending-task.ts";
-import { HOLDERS_PER_READ, unfinishedHolders } from "../store/former-holders.ts";
+import { HOLDERS_PER_READ, unfinishedHolders } from "../store/steps/former-holders.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { startReads } from "../store/unique-lookups.ts";
 

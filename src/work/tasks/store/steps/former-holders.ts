@@ -1,14 +1,14 @@
-/** Finds the former holders of unique keys that have not ended; see `../format/unique-marker.ts`. */
+/** Finds the former holders of unique keys that have not ended; see `../../format/unique-marker.ts`. */
 
-import type { OperationContext } from "../../../client/context/operation-context.ts";
-import { readNamed } from "../../../client/kv/multi-read.ts";
-import { getOp } from "../../../client/kv/requests.ts";
-import type { KeyValue } from "../../../shared/wire/kv.ts";
-import { isRecordOf } from "../format/task/format.ts";
-import { decodeFormerHolder, type FormerHolder, forgetHolders } from "../format/unique-marker.ts";
-import { lastRunOps } from "./steps/read-steps.ts";
-import { commit } from "./stored-task.ts";
-import type { TaskTypeContext } from "./type-context.ts";
+import type { OperationContext } from "../../../../client/context/operation-context.ts";
+import { readNamed } from "../../../../client/kv/multi-read.ts";
+import { getOp } from "../../../../client/kv/requests.ts";
+import type { KeyValue } from "../../../../shared/wire/kv.ts";
+import { isRecordOf } from "../../format/task/format.ts";
+import { decodeFormerHolder, type FormerHolder, forgetHolders } from "../../format/unique-marker.ts";
+import { commit } from "../stored-task.ts";
+import type { TaskTypeContext } from "../type-context.ts";
+import { lastRunOps } from "./read-steps.ts";
 
 /** A key seldom has more than one entry. Each takes three reads, and etcd allows 128 operations in a transaction. */
 export const HOLDERS_PER_READ = 32;
