@@ -14,7 +14,7 @@ import { deleteStaleLabels } from "../legacy/stale-labels.ts";
 import { changeTasks, type TaskChange } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import {
-  BulkTotals,
+  type BulkTotals,
   changeCandidates,
   type FailedTasksOptions,
   passesOf,
