@@ -147,12 +147,13 @@ for (const [kind, noSpace] of Object.entries({
   );
 }
 
-for (const between of ["nothing", "a put"]) {
+for (const between of ["nothing", "a put", "the loss of its session", "the end of its lease"]) {
   test(
     `a late put does not bring back a deleted file, with ${between} between them`,
     simulated(async ({ q, store, files, storage }, world) => {
       await files.put("other", "");
-      const writer = q.files("set", { storage, session: await q.session() });
+      const session = await q.session();
+      const writer = q.files("set", { storage, session });
       // The put's own cleanup is as slow as its commit.
       const txn = store.txn.bind(store);
       const other = world.client().store;
@@ -165,6 +166,9 @@ for (const between of ["nothing", "a put"]) {
       await assert.rejects(writer.put("x", "old", { timeoutMs: 1_000 }), UNKNOWN);
       store.txn = txn;
       if (between === "a put") await files.put("x", "new");
+      // After an outage, the store extends a lease that its client has given up.
+      if (between === "the loss of its session") session.gone();
+      if (between === "the end of its lease") await session.close();
       await files.delete("x");
       assert.equal((await other.txn(stuck[0])).succeeded, false);
       assert.equal(await files.stat("x"), null);

@@ -12,7 +12,7 @@ import type { Store } from "../connection/store.ts";
 import { type EndSignal, hasCode, OperationContext } from "../context/operation-context.ts";
 import { comparison, putRequest } from "../kv/requests.ts";
 import { earlierWriteNotStopped } from "./errors.ts";
-import { PreliminaryRequest } from "./preliminary-request.ts";
+import { PreliminaryRequest, patiently } from "./preliminary-request.ts";
 
 /** The parts of a session that its writes need. */
 export interface Leaseholder extends EndSignal {
@@ -76,7 +76,7 @@ export class Generation {
       // A shared put may be the one that created `revision`, if its response was slow. The next one starts later.
       while (this.#revision <= revision) await this.#advance.join(ctx);
     } catch (error) {
-      throw isResponseLost(error) ? earlierWriteNotStopped(error) : (noSpaceOf(error) ?? error);
+      throw notAdvanced(error);
     }
   }
 
@@ -94,6 +94,18 @@ export class Generation {
     return this.#session.check();
   }
 
+  /**
+   * Stops the writes of a session that has ended. Its lease may live on, because a store extends leases after an outage.
+   * @param store the caller's, because the session's may be closed
+   */
+  async settleAfterSession(store: Store, ctx: OperationContext): Promise<void> {
+    try {
+      await patiently(store, ctx, () => store.put(putRequest(this.key, "", this.#session.id), ctx.callOptions()));
+    } catch (error) {
+      if (!hasCode(error, "LEASE_NOT_FOUND")) throw notAdvanced(error);
+    }
+  }
+
   async #put(): Promise<void> {
     const { store, id } = this.#session;
     using ctx = new OperationContext(store.clock, {}, this.#session);
@@ -105,4 +117,8 @@ export class Generation {
       throw error;
     }
   }
+}
+
+function notAdvanced(error: unknown): unknown {
+  return isResponseLost(error) ? earlierWriteNotStopped(error) : (noSpaceOf(error) ?? error);
 }
