@@ -31,8 +31,13 @@ export interface KeyedSubmission<Option extends "debounce" | "unique"> extends T
 }
 
 /** Writes the message and the open record. Returns false if a comparison failed. */
-export async function commitAlone({ typeContext, queue }: Target, ...planned: Planned): Promise<boolean> {
-  const [job, options, submitting] = planned;
+export async function commitAlone(
+  target: Target,
+  job: Job,
+  options: SubmitOptions,
+  submitting: Submitting,
+): Promise<boolean> {
+  const { typeContext, queue } = target;
   const { directWaits } = typeContext.state.completions;
   let wait: DirectWait | undefined;
   let isNew = false;
@@ -65,12 +70,18 @@ export async function commitKeyed(
 
 /** Like concurrent calls of `commitAlone`. */
 export function commitBulk(target: Target, tasks: readonly Planned[], call: CallOptions): Promise<boolean[]> {
-  return target.queue.sendBulk([...messagesOf(target, tasks)], call);
+  return target.queue.sendBulk(
+    tasks.map((each) => messageOf(target, ...each)),
+    call,
+  );
 }
 
 /** Writes as many of the first tasks as fit in one transaction, whatever `maxLength` is; see `Sender.sendTogether`. */
-export function commitJointly(target: Target, tasks: Iterable<Planned>, extraOps: JointOps): Promise<number> {
-  return target.queue.sendTogether(messagesOf(target, tasks), extraOps);
+export function commitJointly(target: Target, tasks: readonly Planned[], extraOps: JointOps): Promise<number> {
+  return target.queue.sendTogether(
+    tasks.values().map((each) => messageOf(target, ...each)),
+    extraOps,
+  );
 }
 
 /** Adds a task's writes to a transaction. */
@@ -86,9 +97,7 @@ export function stage({ typeContext, queue }: Target, job: Job, options: SubmitO
   return queue.stage(to, job, limits, writes, { uniqueKey, puts });
 }
 
-function* messagesOf({ typeContext }: Target, tasks: Iterable<Planned>): Generator<BulkMessage> {
-  for (const [job, options, submitting] of tasks) {
-    const extraOps = (at: MessageLocation): ExtraOps => taskWrites(typeContext, job, options, at, submitting);
-    yield { payload: encodeWith(JOB, job), options: sendOptions(typeContext, job, options, submitting), extraOps };
-  }
+function messageOf({ typeContext }: Target, job: Job, options: SubmitOptions, submitting: Submitting): BulkMessage {
+  const extraOps = (at: MessageLocation): ExtraOps => taskWrites(typeContext, job, options, at, submitting);
+  return { payload: encodeWith(JOB, job), options: sendOptions(typeContext, job, options, submitting), extraOps };
 }
