@@ -116,13 +116,13 @@ async function writesOf(root, scenario) {
   return [...revisions.values()].map((writes) => writes.map(masked).sort((a, b) => a.localeCompare(b)));
 }
 
-/** Masks IDs, times and what follows the session in a worker's ID, and shortens long values. */
+/** Masks IDs, times and workers' IDs, and shortens long values. */
 function masked(write) {
   return write
     .replace(/[\da-f]{14}[\da-z]{13}/g, "<ID>")
     .replace(/\b[\da-f]{12}\//g, "<time>/")
     .replace(/( leased [\da-f]+\.\d+)\.s\w+$/, "$1") // The hash of the settings.
-    .replace(/( leased [\da-f]{16})\.\d+$/, "$1.<number>")
+    .replace(/ leased [\da-f]{12,16}\.\d+$/, " leased <worker>")
     .replace(/\b\d{12,13}\b/g, "0")
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
 }
