@@ -12,6 +12,7 @@ import { Backoff } from "../../client/connection/backoff.ts";
 import { messageOf } from "../../client/context/error-message.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { hex } from "../../client/kv/ordered-ids.ts";
+import { pagesFrom } from "../../client/kv/range-pages.ts";
 import {
   comparison,
   deleteOp,
@@ -57,14 +58,12 @@ export async function readChunks(
 ): Promise<ByteString | null> {
   const prefix = `${keySet.chunks}${name}/`;
   let json = "";
-  for (let from = prefix; json.length < bytes;) {
-    const kvs = await read(rangeRequest(from, { rangeEnd: prefixEnd(prefix), limit: CHUNKS_PER_READ }));
-    const last = kvs.at(-1);
-    if (last === undefined) return null;
+  const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), limit: CHUNKS_PER_READ });
+  for await (const { kvs } of pagesFrom(request, async (page) => ({ kvs: await read(page) }))) {
     for (const { value } of kvs) json += value;
-    from = `${last.key}\0`;
+    if (json.length >= bytes) return json;
   }
-  return json;
+  return null;
 }
 
 /**
@@ -81,17 +80,14 @@ export async function expireChunks(writer: SessionWriter, keySet: SagaKeySet): P
   }
   if (record.lease === 0n) return;
   const compare = [comparison(key, { modRevision: record.modRevision })];
-  const page = { rangeEnd: prefixEnd(chunks), limit: CHUNKS_PER_ATTACH, keysOnly: true };
-  for (let from = chunks; ;) {
-    const kvs = await batcher.read(rangeRequest(from, page));
+  const request = rangeRequest(chunks, { rangeEnd: prefixEnd(chunks), limit: CHUNKS_PER_ATTACH, keysOnly: true });
+  for await (const { kvs } of pagesFrom(request, async (page) => ({ kvs: await batcher.read(page) }))) {
     const attach = kvs.map(
       (kv): RequestOp => ({ type: "put", request: { ...putRequest(kv.key, "", record.lease), ignoreValue: true } }),
     );
     const isLast = kvs.length < CHUNKS_PER_ATTACH;
     const { succeeded } = await writer.write({ compare, success: isLast ? [deleteOp(hasChunks), ...attach] : attach });
     if (!succeeded) return await expireChunks(writer, keySet);
-    if (isLast) return;
-    from = `${kvs.at(-1)?.key}\0`;
   }
 }
 

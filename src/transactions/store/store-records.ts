@@ -6,6 +6,7 @@
 
 import type { CallOptions, Store } from "../../client/connection/store.ts";
 import { OperationContext } from "../../client/context/operation-context.ts";
+import { pagesFrom } from "../../client/kv/range-pages.ts";
 import { comparison, deleteOp, isAbsent, prefixEnd, putOp, rangeRequest } from "../../client/kv/requests.ts";
 import type { RequestOp } from "../../shared/wire/kv.ts";
 import type { TransactionName, TransactionRecords } from "../participant.ts";
@@ -50,15 +51,11 @@ export class StoreRecords implements TransactionRecords {
   async list(call: CallOptions): Promise<ReadonlyMap<TransactionName, string>> {
     using ctx = new OperationContext(this.#store.clock, call);
     const records = new Map<TransactionName, string>();
-    const page = { rangeEnd: prefixEnd(RECORDS), limit: PAGE_SIZE };
-    for (let from = RECORDS; ;) {
-      const { kvs, more } = await this.#store.range(rangeRequest(from, page), ctx.callOptions());
-      for (const { key, value } of kvs) {
-        records.set(key.slice(RECORDS.length), value);
-        from = `${key}\0`;
-      }
-      if (!more) return records;
+    const request = rangeRequest(RECORDS, { rangeEnd: prefixEnd(RECORDS), limit: PAGE_SIZE });
+    for await (const { kvs } of pagesFrom(request, (page) => this.#store.range(page, ctx.callOptions()))) {
+      for (const { key, value } of kvs) records.set(key.slice(RECORDS.length), value);
     }
+    return records;
   }
 }
 
