@@ -32,7 +32,8 @@ const SHORT_TTL_MS = 3_000;
 const COST_CALLERS = 8;
 const CALLS_PER_BLOCK = 500;
 const BLOCKS_PER_ROUND = 10;
-const SCALE_CALLERS = 128;
+/** A busy Node server accepts one connection in each event-loop iteration, so many more callers would time out. */
+const CALLERS_PER_OWNER = 16;
 const WARM_UP_MS = 2_000;
 const SETTLE_MS = 1_000;
 /** Below this share of throttled periods, the quotas were not the limit. */
@@ -135,14 +136,14 @@ async function measureScale(): Promise<Row[]> {
   });
   for (const { members, rooms, call } of fleets) {
     for (const { owner } of members) await keyOf(rooms, owner.url, COUNT / members.length);
-    await callInLoops(SCALE_CALLERS, performance.now(), WARM_UP_MS, call);
+    await callInLoops(CALLERS_PER_OWNER * members.length, performance.now(), WARM_UP_MS, call);
   }
   for (const { group } of owners) group.limit(quota);
   for (let round = 0; round < rounds; round++) {
     for (const { members, rooms, call, rates } of round % 2 === 0 ? fleets : fleets.toReversed()) {
       const periods = (): number => members.reduce((sum, { group }) => sum + group.throttledPeriods(), 0);
       const [before, startedAt] = [periods(), performance.now()];
-      const { count } = await callInLoops(SCALE_CALLERS, startedAt + SETTLE_MS, windowMs, call);
+      const { count } = await callInLoops(CALLERS_PER_OWNER * members.length, startedAt + SETTLE_MS, windowMs, call);
       const throttled = ((periods() - before) * PERIOD_MS) / (performance.now() - startedAt) / members.length;
       rates.push((1000 * count) / windowMs);
       if (throttled < MIN_THROTTLED)
