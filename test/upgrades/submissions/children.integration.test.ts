@@ -10,7 +10,7 @@ test("a child marks its type as encrypted, although that has no worker yet", asy
   const codec = library.encrypted({ keys: [{ id: "a", secret: new Uint8Array(32).fill(7) }] });
   const { outcomes } = await record(library, async ({ producer, worker, see }) => {
     const charge = worker.tasks.type("charge", { codec });
-    const order = worker.tasks.define("order", async (_, task) => void (await task.spawn("charge", charge, "4242")));
+    const order = worker.tasks.define("order", async (_, task) => (await task.spawn("charge", charge, "4242")).id);
     order.start();
     await order.run(null);
     await see(producer.tasks.type("charge").submit("5555"));

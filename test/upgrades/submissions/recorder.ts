@@ -95,7 +95,7 @@ export async function record(library, program, { isTraced = false } = {}) {
     warnings,
     spans: spans.map(
       ({ name, attributes, parentSpanContext }) =>
-        `${name} in ${names.get(parentSpanContext?.spanId)} ${JSON.stringify(attributes)}`,
+        `${String(name)} in ${names.get(parentSpanContext?.spanId)} ${JSON.stringify(attributes)}`,
     ),
   };
 }

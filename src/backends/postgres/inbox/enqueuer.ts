@@ -16,12 +16,7 @@ import type { SendOptions } from "../../../work/queue/store/send-options.ts";
 import type { TaskMessageSent } from "../../../work/tasks/admin/messages/mailbox.ts";
 import { TaskKeys } from "../../../work/tasks/format/task/keys.ts";
 import type { TaskMessages } from "../../../work/tasks/format/task/message-types.ts";
-import {
-  type RelayedSubmission,
-  type SendingInput,
-  sendingTypeOf,
-  submittingTypeOf,
-} from "../../../work/tasks/format/task/sending-task.ts";
+import { type SendingInput, sendingTypeOf, submittingTypeOf } from "../../../work/tasks/format/task/sending-task.ts";
 import type { TaskHandle } from "../../../work/tasks/handle.ts";
 import { TransactionMessage, type TransactionMessageOptions } from "../../../work/tasks/sending-tasks.ts";
 import type { SubmitOptions, TaskSubmission } from "../../../work/tasks/store/options/options.ts";
@@ -172,7 +167,7 @@ export class Enqueuer {
       const announce: Staging["add"] = (write, ...rest) =>
         add({ ...write, wakeKeys: [...write.wakeKeys, target.keys.submittingMarker] }, ...rest);
       const relays = type.joinTransaction(() => ({ ...staging, add: announce, messageId }));
-      return (await relays.submit(input, options)) as TaskHandle<RelayedSubmission>;
+      return await relays.submit(input, options);
     };
     const end = (): void => {
       ended.resolve();
