@@ -43,6 +43,10 @@ export interface Update<T> {
   readonly result: T;
 }
 
+interface Progress {
+  mayBeApplied: boolean;
+}
+
 /** The number of conflicting attempts after which an update starts to back off. */
 export const ATTEMPTS_BEFORE_BACKOFF = 3;
 /**
@@ -96,8 +100,15 @@ export class ExactlyOnceKey {
     return await this.updateInContext(compute, ctx);
   }
 
-  /** Like `update`, as one step of a longer operation. */
-  async updateInContext<T>(compute: (value: ByteString | null) => Update<T>, ctx: OperationContext): Promise<T> {
+  /**
+   * Like `update`, as one step of a longer operation.
+   * @param progress tells the callers of a batch, which can give up before `ctx` ends, whether a write is in doubt
+   */
+  async updateInContext<T>(
+    compute: (value: ByteString | null) => Update<T>,
+    ctx: OperationContext,
+    progress?: Progress,
+  ): Promise<T> {
     const source = this.#source;
     const backoff = conflictBackoff(source.store.random);
     let cached = this.#validCached;
@@ -123,7 +134,7 @@ export class ExactlyOnceKey {
         continue;
       }
       const { value, result } = updated;
-      const settled = await this.#swap(version.revision, value, ctx, session);
+      const settled = await this.#swap(version.revision, value, ctx, session, progress);
       session = undefined;
       if (settled.applied) {
         version = { value, revision: settled.revision };
@@ -149,6 +160,11 @@ export class ExactlyOnceKey {
     return settled.applied ? settled.revision : null;
   }
 
+  /** Makes the next update read the key first. */
+  forget(): void {
+    this.#cached = null;
+  }
+
   get #validCached(): Version | null {
     return this.#cachedGeneration === clusterGeneration(this.#source.store) ? this.#cached : null;
   }
@@ -162,7 +178,13 @@ export class ExactlyOnceKey {
     return patiently(this.#source.store, ctx, () => this.read(ctx.callOptions()));
   }
 
-  async #swap(revision: number, value: ByteString, ctx: OperationContext, first?: Session): Promise<Settled> {
+  async #swap(
+    revision: number,
+    value: ByteString,
+    ctx: OperationContext,
+    first?: Session,
+    progress?: Progress,
+  ): Promise<Settled> {
     const generation = clusterGeneration(this.#source.store);
     for (let session = first; ; session = undefined) {
       session ??= await this.#source.current(ctx.callOptions());
@@ -173,7 +195,9 @@ export class ExactlyOnceKey {
         success: [putOp(this.key, value)],
         failure: [getOp(this.key)],
       };
+      if (progress !== undefined) progress.mayBeApplied = true;
       const settled = await attemptOnce(session, this.#prefix, request, ctx);
+      if (progress !== undefined) progress.mayBeApplied = !("refused" in settled) && settled.applied;
       if (!("refused" in settled)) return settled;
       // The lease had already expired, for example while the machine was suspended, so nothing was written. Retry if
       // the source can provide a new session.

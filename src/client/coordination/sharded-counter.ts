@@ -16,12 +16,16 @@
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import type { CallOptions, ReadOptions } from "../connection/store.ts";
+import type { CallOptions, ReadOptions, Store } from "../connection/store.ts";
+import type { OperationContext } from "../context/operation-context.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { prefixRange, rangeRequest } from "../kv/requests.ts";
+import { clusterContext } from "../session/cluster-context.ts";
 import type { SessionSource } from "../session/session.ts";
+import { SharedState } from "../session/shared-state.ts";
 import { parseCounterValue, toBigInt } from "./counter.ts";
-import { ExactlyOnceKey } from "./exactly-once-key.ts";
+import { type CounterBatch, CounterBatcher, updated } from "./counter-batcher.ts";
+import { ExactlyOnceKey, type Update, WRITES_BETWEEN_READS } from "./exactly-once-key.ts";
 
 /** Options for `ShardedCounter`. */
 export interface ShardedCounterOptions {
@@ -34,9 +38,11 @@ const MAX_SHARDS = 1_024;
 
 const SHARDED: Spec<ShardedCounterOptions> = { shards: is.integer(1, MAX_SHARDS) };
 
+const writers = new SharedState<ShardWriter>();
+
 /**
  * A counter for many concurrent writers, spread over several keys and summed on read. Each addition is applied exactly
- * once.
+ * once. A client's concurrent additions share a request.
  */
 export class ShardedCounter {
   readonly name: string;
@@ -44,6 +50,7 @@ export class ShardedCounter {
   readonly #prefix: ByteString;
   readonly #description: string;
   readonly #shards: readonly ExactlyOnceKey[];
+  readonly #writer: ShardWriter;
 
   /** @throws QuorateError `INVALID_ARGUMENT` if the name or `shards` is invalid */
   constructor(source: SessionSource, name: string, options: ShardedCounterOptions = {}) {
@@ -56,6 +63,11 @@ export class ShardedCounter {
     this.#shards = Array.from(
       { length: shards },
       (_, index) => new ExactlyOnceKey(source, writersPrefix, `${index}`, this.#description),
+    );
+    this.#writer = writers.get(
+      source,
+      `${this.#prefix}${shards}`,
+      () => new ShardWriter(source.store, this.#description),
     );
   }
 
@@ -71,10 +83,40 @@ export class ShardedCounter {
   async add(delta: bigint | number = 1n, options?: CallOptions): Promise<void> {
     options = checkOptions("shardedCounter.add", options, is.CALL);
     const added = toBigInt(delta, this.#description);
-    const shard = this.#shards[this.#source.store.random.uint32() % this.#shards.length];
-    await shard?.update((value) => {
-      const sum = parseCounterValue(value, this.#description) + added;
-      return { value: sum.toString(), result: sum };
-    }, options);
+    using ctx = clusterContext(this.#source.store, { ...options, label: this.#description });
+    await this.#writer.add(added, this.#shards, ctx);
+  }
+}
+
+/** Combines the concurrent additions of one client, whichever handle they use. Each batch goes to a random shard. */
+class ShardWriter {
+  readonly #store: Store;
+  readonly #description: string;
+  readonly #batcher: CounterBatcher;
+  /** Those of the latest caller's handle. A new handle reads its shard, which costs less than a stale comparison. */
+  #shards: readonly ExactlyOnceKey[] = [];
+  #busyWrites = 0;
+
+  constructor(store: Store, description: string) {
+    this.#store = store;
+    this.#description = description;
+    this.#batcher = new CounterBatcher(store, description, (batch) => this.#apply(batch));
+  }
+
+  async add(amount: bigint, shards: readonly ExactlyOnceKey[], ctx: OperationContext): Promise<void> {
+    this.#shards = shards;
+    await this.#batcher.update({ add: amount }, ctx, "automatic");
+  }
+
+  #apply(batch: CounterBatch): Promise<bigint> {
+    const shards = this.#shards;
+    const shard = shards[this.#store.random.uint32() % shards.length] as ExactlyOnceKey;
+    // A busy client would win every compare-and-swap of a sole shard. Others can commit while it reads.
+    if (shards.length === 1 && batch.isConcurrent && ++this.#busyWrites % WRITES_BETWEEN_READS === 0) shard.forget();
+    const compute = (value: ByteString | null): Update<bigint> => {
+      const before = parseCounterValue(value, this.#description);
+      return { value: `${updated(before, batch.update)}`, result: before };
+    };
+    return shard.updateInContext(compute, batch.ctx, batch);
   }
 }

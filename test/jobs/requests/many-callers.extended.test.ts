@@ -81,7 +81,7 @@ test("1,000 additions to a sharded counter do not conflict", async () => {
   const { world, q, seen, all } = setUp();
   const counter = q.shardedCounter("a");
   await all(() => counter.add());
-  assert.ok(seen.requests <= 2.3 * CALLERS, `${seen.requests} requests`);
+  assert.ok(seen.requests <= 0.01 * CALLERS, `${seen.requests} requests`);
   assert.equal(await world.runUntil(counter.get()), 1_000n);
 });
 
