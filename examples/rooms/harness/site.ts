@@ -17,7 +17,7 @@ const HEADERS = {
 /** Returns the site's URL. */
 export async function startSite(system: System): Promise<string> {
   const frontEnd = createFrontEnd(system.q);
-  const routes: Readonly<Record<string, () => Promise<Response>>> = {
+  const routes: Readonly<Record<string, (request: Request) => Promise<Response>>> = {
     "GET /": () => file("index.html", "text/html"),
     "GET /page/script.js": () => file("script.js", "text/javascript"),
     "GET /page/styles.css": () => file("styles.css", "text/css"),
