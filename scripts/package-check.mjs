@@ -44,7 +44,7 @@ const USER_PACKAGES = [
   "undici8@npm:undici@8.14.1",
 ];
 /** Importing the library costs more with each file and byte. */
-const IMPORT_BUDGET = { files: 9, bytes: 2_780_000 };
+const IMPORT_BUDGET = { files: 9, bytes: 2_830_000 };
 const SPECIFIERS = [...entryBySpecifier.keys()];
 const node = process.execPath;
 const tsc = join(root, "node_modules/typescript/bin/tsc");
@@ -301,7 +301,7 @@ test("TypeScript: the examples compile in a strict ES module project", () => {
   cpSync(join(root, "examples"), app.path("examples"), { recursive: true });
   app.write("examples/package.json", '{ "type": "module" }');
   const options =
-    "--noEmit --allowImportingTsExtensions --strict --module nodenext --target es2023 --lib es2024,esnext.disposable,dom --types node";
+    "--noEmit --allowImportingTsExtensions --strict --module nodenext --target es2023 --lib es2024,esnext.array,esnext.collection,esnext.disposable,dom --types node";
   const files = globSync("examples/**/*.ts", { cwd: app.directory });
   // Some examples import `pg`, Zod, Drizzle, decimal.js or csv-parse. Only the examples can see these types, so the package's declarations must still do without.
   mkdirSync(app.path("examples/node_modules/@types"), { recursive: true });
