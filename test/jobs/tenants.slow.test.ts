@@ -207,7 +207,7 @@ test("pausedAtLeastUntil keeps a longer pause and other overrides, also in a rac
   // The operator writes between the read and the write. As text, that time is the lower one.
   const txn = store.txn.bind(store);
   store.txn = async (request, options) => {
-    if (request.success[0]?.type === "txn") await observer.q.tasks.type("job").setLimits("a", { pausedUntil: 1e13 });
+    if (request.success[0]?.type === "put") await observer.q.tasks.type("job").setLimits("a", { pausedUntil: 1e13 });
     return await txn(request, options);
   };
   assert.deepEqual(await run(extend("a", HOUR_MS, { concurrency: 4 })), { concurrency: 4, pausedUntil: 1e13 });
