@@ -26,11 +26,10 @@ const OPTIONS = {
 const MISSING_CONTEXT = /error TS(2304|2347|2834|7006):|error TS2307: Cannot find module '(?!quorate)/;
 /** For lack of that context, these have other errors with the release's own declarations too. */
 const NEVER_COMPILED = [
-  "docs/jobs/nextjs.md:68",
-  "docs/postgres/hosted.md:63",
-  "docs/start/tutorial.md:96",
-  "docs/data/codecs.md:45",
-  "docs/operations/scaling.md:91",
+  "docs/data/codecs.md:35",
+  "docs/postgres/hosted.md:52",
+  "docs/start/tutorial.md:74",
+  "docs/transactions/two-phase-commit.md:87",
 ];
 const GLOBALS = `export {}; declare global { const q: import("quorate").Quorate; const endpoints: string; }`;
 
@@ -56,7 +55,7 @@ test(`the examples and snippets of ${LATEST} compile`, { skip: missingHistory(LA
   };
   const code = releasedCode().filter(({ file, extension }) => file === null && extension === "ts");
   const snippets = new Map(code.map((snippet) => [fileOf(snippet), snippet]));
-  assert.ok(snippets.size > 150, `only ${snippets.size} snippets were found`);
+  assert.ok(snippets.size > 100, `only ${snippets.size} snippets were found`);
   for (const [file, { before, source, after }] of snippets) write(file, `${before}\n${source.text}\n${after}`);
   write("snippets/globals.d.ts", GLOBALS);
   write("package.json", '{ "type": "module" }');

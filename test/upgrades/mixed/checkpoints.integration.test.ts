@@ -28,7 +28,7 @@ for (const state of [8, "x".repeat(40_000)]) {
 }
 
 mixed("a checkpoint that its retry has dropped does not come back", 8, async (handle, old, type) => {
-  await old.handle("a").retry();
+  await old.handle("a").retry({ keepCheckpoint: false });
   const worker = work(old, fail);
   await assert.rejects(handle.result());
   await worker.drain();

@@ -68,7 +68,7 @@ describe(`tasks beside ${LATEST}`, { skip: missingHistory(LATEST) }, () => {
       const { run, type, steps, startWorkers, assertClean } = await setUp(...(await libraries()));
       assert.equal((await run(type.handle("receiving").status())).waitingFor[0].name, "go");
       await run(type.handle("receiving").send("go"));
-      assert.equal(await run(type.handle("failed").retry()), true);
+      assert.equal(await run(type.handle("failed").retry({ keepCheckpoint: true })), true);
       startWorkers();
       for (const id of ["failed", ...IDS]) assert.equal(await run(type.handle(id).result()), 2n, id);
       assert.deepEqual([steps.length, new Set(steps)], [IDS.length + 2, new Set(["child", "failed", ...IDS])]);
