@@ -27,6 +27,7 @@ const MISSING_CONTEXT = /error TS(2304|2347|2834|7006):|error TS2307: Cannot fin
 /** For lack of that context, these have other errors with the release's own declarations too. */
 const NEVER_COMPILED = [
   "docs/data/codecs.md:35",
+  "docs/jobs/nextjs.md:68",
   "docs/postgres/hosted.md:52",
   "docs/start/tutorial.md:74",
   "docs/transactions/two-phase-commit.md:87",
