@@ -5,8 +5,6 @@
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
 import type { Quorate } from "../../../src/api/quorate.ts";
-import { serviceKey } from "../../../src/client/discovery/registry/keys.ts";
-import { putOp, rangeRequest } from "../../../src/client/kv/requests.ts";
 import { eventually } from "../../support/eventually.ts";
 import { type BehaviourFixture, fixtureFromEnvironment, skip } from "./fixture.ts";
 
@@ -22,13 +20,12 @@ describe("services on a cluster", { skip }, () => {
 
   test("register() waits for the instance of a crashed process, whose lease is not renewed", async () => {
     const [instance, call] = [{ service: "restart", id: "a", address: "127.0.0.1", port: 80 }, { timeoutMs: 60_000 }];
-    const { store, services } = client(0);
-    const key = serviceKey({ ...instance, kind: "instance" });
+    const { store, services, kv } = client(0);
     const first = await services.register(instance, call);
-    const value = (await store.range(rangeRequest(key), call)).kvs[0]?.value ?? "";
+    const [{ key, value }] = await Array.fromAsync(kv.range({ prefix: "service/restart/" }, call));
     await first.release(call);
     const { id: lease } = await store.grantLease(3, 0n, call);
-    await store.txn({ compare: [], success: [putOp(key, value, lease)], failure: [] }, call);
+    await kv.put(key, value, { lease, ...call });
     await using second = await client(1).services.register(instance, call);
     assert.deepEqual([second.registered, (await store.leaseState(lease, false, call)).ttlSeconds], [true, -1]);
   });
