@@ -82,14 +82,36 @@ scenario(
   { usesSteps: true },
 );
 
-scenario("a child that its parent retries starts afresh", [1], async ({ q, type, states, fails }) => {
+/** Returns a failed task whose grandchild is of `type`. */
+async function failedGrandparent({ q, type, fails }) {
   const parent = q.tasks.define("parent", (_, task) => task.call("child", type, null));
-  parent.start().on("failed", () => undefined);
-  const handle = await parent.submit(null);
+  const top = q.tasks.define("top", (_, task) => task.call("parent", parent, null));
+  for (const each of [parent, top]) each.start().on("failed", () => undefined);
+  const handle = await top.submit(null);
   await fails(handle);
-  await handle.retry({ keepCheckpoint: true });
-  assert.deepEqual([await handle.result(), states], ["done", [null, null]]);
+  return { top, handle };
+}
+
+scenario("a descendant's checkpoint refuses a retry, until the descendant is retried", [1], async (parts) => {
+  const { type, states, warnings } = parts;
+  const { top, handle } = await failedGrandparent(parts);
+  const message = /retry its child of type "import" first, because .* it has a checkpoint/;
+  for (const options of [{}, { keepCheckpoint: true }, { keepSteps: true }])
+    await assert.rejects(handle.retry(options), { code: "FAILED_PRECONDITION", message });
+  assert.equal(await top.retryFailed(), 0);
+  assert.match(warnings().join(), message);
+  assert.equal(await type.retryFailed({ keepCheckpoint: true }), 1);
+  await handle.retry();
+  assert.deepEqual([await handle.result(), states], ["done", [null, 1]]);
 });
+
+for (const options of [{ keepCheckpoint: false }, { from: "parent" }, { from: "parent", keepCheckpoint: true }]) {
+  scenario(`retry(${JSON.stringify(options)}) starts a descendant without its checkpoint`, [1], async (parts) => {
+    const { handle } = await failedGrandparent(parts);
+    await handle.retry(options);
+    assert.deepEqual([await handle.result(), parts.states], ["done", [null, null]]);
+  });
+}
 
 scenario(
   "retryFailed() reports the tasks that it skips",

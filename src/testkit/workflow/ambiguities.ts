@@ -46,7 +46,7 @@ export function watchOwners<Context extends { readonly signal: AbortSignal }>(
 export async function retryRefusalOf(typeContext: TaskTypeContext, id: string): Promise<string | undefined> {
   using ctx = new OperationContext(typeContext.store.clock, {});
   try {
-    await checkRetry(typeContext, id, {}, ctx);
+    await checkRetry(typeContext, id, { keepCheckpoint: false }, ctx);
     return undefined;
   } catch (error) {
     if (!hasCode(error, "FAILED_PRECONDITION")) throw error;
