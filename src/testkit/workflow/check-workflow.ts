@@ -71,7 +71,8 @@ export async function checkWorkflow<In, Out, Messages extends TaskMessages = Tas
     });
     const epochMs = startDate.getTime() - Math.floor(cluster.now);
     using date = new VirtualDate(() => epochMs + trace.elapsedMs);
-    const simulate = (): Promise<Ending<Out>> => new WorkflowRun(cluster, trace, settings).run();
+    const simulate = (): Promise<Ending<Out>> =>
+      new WorkflowRun(cluster, trace, settings, virtualDate ? date : null).run();
     return { trace, ...(await (virtualDate ? date.run(simulate) : simulate())) };
   };
 

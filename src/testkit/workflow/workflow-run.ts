@@ -2,6 +2,7 @@
  * Runs a workflow once on a cluster of its own, and replaces its worker if that is killed. While every task waits, the
  * clients' wall clocks jump to the next due time, so a month costs no more than a second.
  */
+
 import type { Quorate } from "../../api/quorate.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
@@ -13,6 +14,7 @@ import type { TaskType } from "../../work/tasks/task-type.ts";
 import type { TaskDefinition, TaskOptions } from "../../work/tasks/tasks.ts";
 import { invalid } from "../options.ts";
 import type { TestCluster } from "../test-cluster.ts";
+import type { VirtualDate } from "../virtual-date.ts";
 import { retryRefusalOf, watchOwners } from "./ambiguities.ts";
 import { OutsideSubmissions } from "./submissions.ts";
 import type { Plan, Trace } from "./trace.ts";
@@ -70,16 +72,18 @@ export class WorkflowRun<In, Out> {
   readonly #cluster: TestCluster;
   readonly #trace: Trace;
   readonly #settings: RunSettings<In, Out>;
+  readonly #date: VirtualDate | null;
   readonly #clients: Quorate[] = [];
   readonly #sleeps = new Set<{ readonly dueAt: number; readonly wake: () => void }>();
   readonly #submissions = new OutsideSubmissions();
   #ambiguity: string | undefined;
   #shiftMs = 0;
 
-  constructor(cluster: TestCluster, trace: Trace, settings: RunSettings<In, Out>) {
+  constructor(cluster: TestCluster, trace: Trace, settings: RunSettings<In, Out>, date: VirtualDate | null) {
     this.#cluster = cluster;
     this.#trace = trace;
     this.#settings = settings;
+    this.#date = date;
     trace.clock = () => Math.floor(cluster.now + this.#shiftMs);
   }
 
@@ -199,6 +203,8 @@ export class WorkflowRun<In, Out> {
   /** Starts a process, and lets the application define its task types there. */
   async #connect(role: "client" | "worker", isNext: boolean) {
     const q = await this.#cluster.connect({ sessionTtlMs: SESSION_TTL_MS, classes: this.#settings.classes });
+    const date = this.#date;
+    if (date !== null) q.store.clock.runHandler = (run) => date.run(run);
     this.#clients.push(q);
     this.#jump(0);
     const worker = {

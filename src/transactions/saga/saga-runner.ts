@@ -12,6 +12,7 @@
 
 import { Backoff } from "../../client/connection/backoff.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
+import { withoutContext } from "../../client/context/async-context.ts";
 import { endedPromise } from "../../client/context/background.ts";
 import type { Caller } from "../../client/context/caller.ts";
 import { outsideHoldScope } from "../../client/context/hold-scope.ts";
@@ -282,7 +283,8 @@ export class SagaRunner {
       if (this.#closing || this.#isFull) return;
       this.#waiting.delete(id);
       this.#claiming.add(id);
-      void outsideTrace(() => this.#claim(id)).finally(() => {
+      // The caller may be the end of another saga, in the context of the request that started it.
+      void withoutContext(() => outsideTrace(() => this.#claim(id))).finally(() => {
         this.#claiming.delete(id);
         this.#reconcile(id);
       });

@@ -2,6 +2,7 @@
 
 import { retryDelayMs } from "../../client/connection/retry-policy.ts";
 import type { CallOptions } from "../../client/connection/store.ts";
+import { withoutContext } from "../../client/context/async-context.ts";
 import { type BackgroundHost, endedPromise } from "../../client/context/background.ts";
 import { reasonOf } from "../../client/context/error-message.ts";
 import { type HandlerPool, runInCallerScope } from "../../client/context/guesses/caller-scope.ts";
@@ -160,11 +161,11 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       setPrefetch === undefined
         ? null
         : new AdaptivePrefetch(host.clock, { concurrency, minPrefetch: 2 * concurrency }, setPrefetch);
-    const runs = outsideHoldScope(() =>
+    const startRuns = (): Promise<void>[] =>
       typeof handle === "function"
         ? Array.from({ length: concurrency }, () => outsideTrace(() => this.#run(handle)))
-        : [outsideTrace(() => this.#runBatches(handle))],
-    );
+        : [outsideTrace(() => this.#runBatches(handle))];
+    const runs = withoutContext(() => outsideHoldScope(startRuns));
     void Promise.allSettled(runs).then(() => this.#outage.close());
     this.ended = endedPromise(host, Promise.all(runs));
   }
@@ -233,7 +234,7 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
         const scope = { pool: this.#pool, isActive: true };
         const call = handle.bind(this, message);
         try {
-          outcome = await inHandlerTime(this.#host.clock, () => runInCallerScope(scope, call));
+          outcome = await withoutContext(() => inHandlerTime(this.#host.clock, () => runInCallerScope(scope, call)));
         } catch (error) {
           outcome = error;
           hasThrown = true;
@@ -292,8 +293,10 @@ export class Processor<T, Message extends Handled = Delivery<T>> implements Asyn
       for (const message of batch) runs.set(message, this.#begin(message));
       const scope = { pool: this.#pool, isActive: true };
       const outcomes = await outcomesOf(batch, { ...settings, storesResults: false }, (given) =>
-        traceBatch(destination, batch, () =>
-          inHandlerTime(this.#host.clock, () => runInCallerScope(scope, () => handle(given))),
+        withoutContext(() =>
+          traceBatch(destination, batch, () =>
+            inHandlerTime(this.#host.clock, () => runInCallerScope(scope, () => handle(given))),
+          ),
         ),
       );
       scope.isActive = false;

@@ -1,4 +1,5 @@
 /** Runs one loop for each concurrent handler of a worker. A surplus loop ends before it takes its next task. */
+import { withoutContext } from "../../../client/context/async-context.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 
 /** Must call `retire` just before it takes work, and end if that returns true. */
@@ -17,7 +18,7 @@ export class HandlerLoops {
   constructor(loop: Loop, count: number) {
     this.#loop = loop;
     this.#wanted = count;
-    void outsideTrace(() => this.#startLoops());
+    void withoutContext(() => outsideTrace(() => this.#startLoops()));
   }
 
   /** Resolves when all loops have ended, and rejects with the first error. */

@@ -3,6 +3,7 @@
  * shared call. A task that ends before it, such as a cancelled one, is left out.
  */
 
+import { withoutContext } from "../../../client/context/async-context.ts";
 import { type HandlerPool, runInCallerScope } from "../../../client/context/guesses/caller-scope.ts";
 import { inHandlerTime } from "../../../client/context/handler-time.ts";
 import { outsideHoldScope } from "../../../client/context/hold-scope.ts";
@@ -151,7 +152,7 @@ export class TaskBatch {
       attempt: delivery.attempt,
     }));
     const outcomes = await outcomesOf(items, { ...settings, storesResults: true }, (given) =>
-      traceBatch(destination, traced, () => outsideHoldScope(() => call(given))),
+      withoutContext(() => traceBatch(destination, traced, () => outsideHoldScope(() => call(given)))),
     );
     scope.isActive = false;
     this.#hasEnded = true;
