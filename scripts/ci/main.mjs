@@ -10,13 +10,14 @@ import { DURATIONS, ResultLog, readPasses } from "../tests/results.mjs";
 import { allStages } from "../tests/stages.mjs";
 import { isInRelease, runOf, suiteOf } from "../tests/suites.mjs";
 import { TestRun } from "../tests/test-run.mjs";
+import { BACKEND_PASSES, backendHashes, backendOf, recordBackendPasses, unchangedBackends } from "./backends.mjs";
 import { changedJobs, mostUrgentFirst, needsOwnChange } from "./priority.mjs";
 import { CHECK_IDS, PACKAGE_ID, Sections } from "./sections.mjs";
 
 const REST_MINUTES = 30;
-const USAGE = `.ci/run              the gate: static checks, npm test, the package, and every backend on its real server
+const USAGE = `.ci/run              the gate: static checks, npm test, the package, PostgreSQL, etcd, and the other backends that have changed
   --checks           only the gate's static checks, which include the API reference and the site
-  --release          the tests of a release: the gate, and most .extended and .browser files
+  --release          the tests of a release: the gate with every backend, and most .extended and .browser files
   --rest             tests outside the gate: first those of changed folders, then those whose last pass is oldest
   --search           mutants, fuzzing and long simulations, in the same order
   --changed          with --rest or --search: only the folders changed since a file's last pass, or since the release;
@@ -24,7 +25,7 @@ const USAGE = `.ci/run              the gate: static checks, npm test, the packa
   --minutes N        the time limit of --rest (default: ${REST_MINUTES}) or of --search (default: none)
   --resume           skip what passed in the previous run; give the same other options
   --part I/N         run one of N equal parts, for parallel machines
-  --record           update the durations in ${DURATIONS}, for a release
+  --record           update the durations in ${DURATIONS}, and the passes in ${BACKEND_PASSES}
   --list             print the checks and files in order, without running them`;
 
 const root = join(import.meta.dirname, "..", "..");
@@ -42,7 +43,12 @@ const passes = readPasses(root);
 const all = jobsOf(stages, root, passes);
 const hasGate = options.run === "gate" || options.run === "release";
 const order = hasGate ? longestFirst : (list) => mostUrgentFirst(list, passes, root, LATEST);
-const selected = all.filter((job) => (options.run === "release" ? isInRelease(job) : runOf(job) === options.run));
+const hashes = backendHashes(root);
+const unchanged = unchangedBackends(root, hashes);
+const currentRunOf = (job) => (unchanged.has(backendOf(job)) ? "rest" : runOf(job));
+const selected = all.filter((job) =>
+  options.run === "release" ? isInRelease(job) : currentRunOf(job) === options.run,
+);
 const part = split(selected, options.parts)[options.part - 1];
 const hasChecks = hasGate && options.part === 1;
 const isJudgedAlone = (job) => options.run === "rest" && needsOwnChange(job);
@@ -72,11 +78,15 @@ async function runAll() {
     if (options.checks || (stopOnFailure && !havePassed)) return run.finish({ onlyChecks: true });
   }
   run.print(`${options.run}: ${jobs.length} files\n`);
+  if (options.run === "gate" && unchanged.size > 0) {
+    run.print(`not tested on their servers, because they are unchanged: ${[...unchanged].join(", ")}\n`);
+  }
   const packageChecked = hasChecks ? sections.checkPackage() : undefined;
   const mayStart = ({ seconds, stage }) =>
     seconds <= secondsLeft() && (stage.env.QUORATE_TEST_PACKAGE === undefined || sections.install());
   const left = await run.run(jobs, { order, mayStart, deadline, isRequired: (job) => runOf(job) === "gate" });
   await packageChecked;
+  if (options.record) recordBackendPasses(root, hashes, all, (id) => log.hasPassed(id));
 
   for (const { id, seconds } of left.filter((job) => job.seconds > 60 * options.minutes)) {
     run.print(`${id} needs at least --minutes ${Math.ceil(seconds / 60)}\n`);

@@ -63,7 +63,7 @@ test("every test file runs at least once as its suffix says", () => {
   assert.deepEqual(new Set(asNamed.map(({ path }) => path)), new Set(jobs.map(({ path }) => path)));
 });
 
-test("the gate tests every backend that the README names", () => {
+test("the gate has a test for every backend that the README names", () => {
   const [paragraph] = /^Every feature runs on (.+\n)+/m.exec(readFileSync(join(root, "README.md"), "utf8"));
   const names = [...paragraph.matchAll(/\[(.*?)\]/g)].flatMap(([, label]) => label.split(", "));
   assert.deepEqual(Object.keys(BACKENDS), names);
