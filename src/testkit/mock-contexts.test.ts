@@ -47,3 +47,12 @@ test("unknown members, and values in place of methods, are rejected", () => {
   assert.throws(() => mockTask({ receive: "yes" }), { code: "INVALID_ARGUMENT", message: /give a function/ });
   assert.throws(() => mockStep({ id: "1" }), { code: "INVALID_ARGUMENT" });
 });
+
+test("pipe appends through the mock's append, and obeys its signal", async () => {
+  const seen = [];
+  const { step } = mockTask({ append: async (name, value) => void seen.push([name, value].join(" ")) });
+  assert.equal(await step("s", ({ pipe }) => pipe("out", ReadableStream.from(["a", "b"]))), "ab");
+  assert.deepEqual(seen, ["out a", "out b"]);
+  const { pipe } = mockStep({ signal: AbortSignal.abort("stopped") });
+  await assert.rejects(pipe("out", ReadableStream.from([])), (reason) => reason === "stopped");
+});

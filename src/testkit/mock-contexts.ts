@@ -6,6 +6,7 @@ import * as is from "../shared/arguments/rules.ts";
 import type { TaskMessages } from "../work/tasks/format/task/message-types.ts";
 import { TASK_INFO } from "../work/tasks/format/task/task-info.ts";
 import type { TaskReceiveOptions } from "../work/tasks/run/context.ts";
+import { HOST_TIMERS, pipe } from "../work/tasks/run/steps/pipe.ts";
 import type {
   ChildHandle,
   RunningStep,
@@ -86,13 +87,19 @@ function defaultGroup(): TaskGroup<unknown, never> {
 
 /**
  * Returns a step's context with every member of this version, and with `members` in place of the defaults, which do nothing.
+ * Only `pipe` works as in a worker, and calls `append`.
  * @throws QuorateError `INVALID_ARGUMENT` for an unknown member
  */
 export function mockStep(members?: Partial<RunningStep>): RunningStep {
-  return replaceMembers<RunningStep>("mockStep", { ...sharedDefaults(), key: "step" }, members);
+  const step: RunningStep = {
+    ...sharedDefaults(),
+    key: "step",
+    pipe: (name, parts) => pipe(step, HOST_TIMERS, name, parts),
+  };
+  return replaceMembers("mockStep", step, members);
 }
 
-function sharedDefaults(): Omit<RunningStep, "key"> {
+function sharedDefaults(): Omit<RunningStep, "key" | "pipe"> {
   return {
     attempt: 1,
     signal: new AbortController().signal,

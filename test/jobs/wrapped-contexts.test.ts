@@ -15,7 +15,7 @@ test("a context works through a proxy or as a prototype", async () => {
 
 test("a copy of a step's context has all its members", async () => {
   const result = await setUpHandler().resultOf((_, task) => task.step("a", (step) => Object.keys({ ...step }).sort()));
-  assert.deepEqual(result, ["append", "attempt", "effect", "key", "log", "publish", "signal"]);
+  assert.deepEqual(result, ["append", "attempt", "effect", "key", "log", "pipe", "publish", "signal"]);
 });
 
 test("a batch handler may proxy its tasks", async () => {

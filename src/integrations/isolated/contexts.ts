@@ -17,7 +17,10 @@ import type { TaskContext } from "../../work/tasks/store/task-context.ts";
 export interface IsolatedTask<State = unknown> extends TaskContext<State> {}
 
 /** A step's context in a child process. */
-export type IsolatedStep = Pick<RunningStep, "key" | "attempt" | "signal" | "effect" | "publish" | "append" | "log">;
+export type IsolatedStep = Pick<
+  RunningStep,
+  "key" | "attempt" | "signal" | "effect" | "publish" | "append" | "pipe" | "log"
+>;
 
 /** A message in a child process. The handler's outcome settles it. An optional field is set if the original has it. */
 export interface IsolatedMessage<T = unknown> extends Omit<ReceivedMessage<T>, "ack" | "retry" | "reject"> {

@@ -244,9 +244,16 @@ export class Trace implements Disposable {
 
   /** Wraps the context of a step. */
   #observing(step: RunningStep, scope: Scope): RunningStep {
+    // Only the whole text is compared, because its entries depend on timing.
+    const pipe: RunningStep["pipe"] = async (name, parts) => {
+      const text = await step.pipe(name, parts);
+      this.#observeOutput(scope, "append", [name, text]);
+      return text;
+    };
     const get = (_: unknown, method: string | symbol): unknown => {
       const member: unknown = Reflect.get(step, method);
       if (typeof member !== "function" || typeof method !== "string") return member;
+      if (method === "pipe") return pipe;
       return (...args: unknown[]): unknown => {
         this.#observeOutput(scope, method, args);
         return Reflect.apply(member, step, args);

@@ -20,6 +20,7 @@ value = {"list": [1, None, False, "é"]}
 tasks.send_message("order", "1", "note", SendMessageRequest(value=value, start={"input": 1}))
 events = tasks.follow_stream_without_preload_content("order", "1", "log")
 assert any(line == b"id: 1\n" for line in events)
+assert "event: end" in tasks.follow_stream("order", "1", "log", follow=False)
 wrong = SendRequestRequest(id="1", value={"by": 1})
 assert status_of(lambda: tasks.send_request("order", "1", "approve", wrong)) == (400, "INVALID_ARGUMENT")
 assert tasks.send_request("order", "1", "approve", SendRequestRequest(id="1", value={"by": "Al"})).reply == "Al"

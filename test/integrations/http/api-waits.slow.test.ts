@@ -150,3 +150,24 @@ test("submissions that outlast their requests are bounded", async () => {
   outage.resolve({ duplicate: false });
   await until(async () => assert.equal((await put("a")).status, 201));
 });
+
+test("with follow=false, a stream ends at its present last entry, whatever the task's state", async (t) => {
+  const type = working(async (_, task) => {
+    for (const value of ["a", "b"]) await task.append("log", value);
+    await task.receive("never");
+  });
+  const { open, get } = await serve(t, type);
+  const handle = await type.submit(null, { id: "1" });
+  for await (const { offset } of handle.stream("log")) if (offset === 2) break;
+  const read = async (path, headers = {}) =>
+    (await allEvents(await open(`1/streams/${path}`, { headers }))).map(
+      ({ value, error }) => value ?? error?.code ?? error,
+    );
+  assert.deepEqual(await read("log?follow=false"), ["a", "b", null]);
+  assert.deepEqual(await read("log?follow=false", { "last-event-id": "1" }), ["b", null]);
+  assert.deepEqual(await read("other?follow=false"), [null]);
+  await handle.cancel();
+  assert.deepEqual(await read("log?follow=true"), ["a", "b", "TASK_CANCELLED"]);
+  assert.deepEqual(await read("log?follow=false&after=1"), ["b", null]);
+  refused(await get("1/streams/log?follow=0"), 400, /follow is "0": send true or false/);
+});

@@ -87,6 +87,19 @@ test("parallel steps keep their own logs and outputs, and a step's timeout stops
   assert.equal((await Array.fromAsync(handle.stream("all"))).length, 2);
 });
 
+test("a step pipes text from its child, until it is cancelled", async (t) => {
+  await using inChild = isolated(JOBS, { kind: "step", maxProcesses: 1 });
+  const { type } = serve(t, (hangs, task) => task.step("s", (step) => inChild({ job: "pipe", hangs }, step)));
+  const done = await type.submit(false);
+  assert.equal(await done.result(), "ab😀");
+  assert.equal((await Array.fromAsync(done.stream("out"), ({ value }) => value)).join(""), "ab😀");
+  const stalled = await type.submit(true);
+  const follow = async (text = "") => {
+    for await (const { value } of stalled.stream("out")) if ((text += value) === "ab😀") await stalled.cancel();
+  };
+  await assert.rejects(follow(), { code: "TASK_CANCELLED" });
+});
+
 test("a queue's message is retried after its child dies or calls ack(), and is then acknowledged", async () => {
   const path = writeModule(`export default (message) => {
     message.extend();

@@ -68,6 +68,13 @@ const jobs = {
     await step.append("all", value);
     return 2 * value;
   },
+  async pipe({ hangs }, step) {
+    async function* parts() {
+      yield* ["a", "b\ud83d", "\ude00"];
+      if (hangs) await new Promise(() => undefined);
+    }
+    return await step.pipe("out", parts());
+  },
   error() {
     const error = new RangeError("outer", { cause: new AggregateError([new Error("inner")], "all") });
     throw Object.assign(error, { name: "HttpError", code: 429, body: { a: [1] }, request: new URL("a:secret"), error });

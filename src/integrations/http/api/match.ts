@@ -115,9 +115,14 @@ export function parseQuery(route: Route, search: string): Record<string, number>
     const known = [...Object.keys(shapes), ...texts].join(", ");
     if (shape === undefined) throw badRequest(`unknown query parameter ${describe(name)}: this route takes ${known}`);
     if (name in query) throw badRequest(`${name} is given twice: remove one`);
-    query[name] = wholeNumber(shape, value, name);
+    query[name] = shape.type === "boolean" ? bit(shape, value, name) : wholeNumber(shape, value, name);
   }
   return query;
+}
+
+function bit(shape: Shape, word: string, name: string): number {
+  checkShape(shape, word === "true" || word === "false" || word, name);
+  return Number(word === "true");
 }
 
 export function wholeNumber(shape: Shape, digits: string, name: string): number {

@@ -27,6 +27,7 @@ export interface Call {
   /** Empty if the route's path has no `{name}`. */
   readonly name: string;
   readonly headers: Headers;
+  /** A boolean is 0 or 1. */
   readonly query: Readonly<Record<string, number>>;
   readonly body: unknown;
   /** Aborted when the caller disconnects or the call times out. */
@@ -53,7 +54,7 @@ export interface Route {
   readonly summary: string;
   /** The operation that `authorize` must allow, or a check that replaces it and throws `ApiError`. */
   readonly access: TaskApiAccess["operation"] | ((target: Target, settings: Settings) => void | Promise<void>);
-  /** Optional whole numbers. */
+  /** Optional whole numbers and booleans. */
   readonly query?: Readonly<Record<string, Shape>>;
   /** The descriptions of optional parameters that are left to `authorize`. */
   readonly textQuery?: Readonly<Record<string, string>>;

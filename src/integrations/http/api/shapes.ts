@@ -7,6 +7,7 @@ import { badRequest } from "./errors.ts";
 
 export type Shape = { readonly description?: string } & (
   | { readonly type?: undefined }
+  | { readonly type: "boolean" }
   | { readonly type: "integer"; readonly minimum: number; readonly maximum: number }
   | { readonly type: "string"; readonly minLength: number; readonly maxLength: number }
   | {
@@ -55,6 +56,9 @@ const UNSUPPORTED: ReadonlyMap<string, string> = new Map([
 export function checkShape(shape: Shape, value: unknown, name: string): void {
   const wrong = (expected: string): Error => badRequest(`${name} is ${describe(value)}: send ${expected}`);
   switch (shape.type) {
+    case "boolean":
+      if (typeof value === "boolean") return;
+      throw wrong("true or false");
     case "integer":
       if (Number.isInteger(value) && Number(value) >= shape.minimum && Number(value) <= shape.maximum) return;
       throw wrong(`a whole number from ${shape.minimum} to ${shape.maximum}`);

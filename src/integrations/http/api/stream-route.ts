@@ -2,13 +2,17 @@
 import { wholeJson } from "./json.ts";
 import { wholeNumber } from "./match.ts";
 import type { Call, Reply, Route } from "./route.ts";
-import { integer } from "./shapes.ts";
+import { integer, type Shape } from "./shapes.ts";
 import { checkExists } from "./task-routes.ts";
 
 /** The ID of the last event. An `EventSource` reconnects after every response, until it gets a 204. */
 const END = "end";
 const HEARTBEAT = ":\n\n";
 const OFFSET = integer("The offset of the last entry that the reader has. Last-Event-ID takes precedence.");
+const FOLLOW: Shape = {
+  type: "boolean",
+  description: "With false, the response ends at the present last entry, whatever the task's state. Default: true.",
+};
 const RETRY = integer(
   "For `EventSource`: its delay before it reconnects. A stream without events then replaces 429 and 503.",
   100,
@@ -28,7 +32,7 @@ export const STREAM: Route = {
   path: "/tasks/{type}/{id}/streams/{name}",
   summary: "Follow a task's stream as server-sent events",
   access: "stream",
-  query: { after: OFFSET, retryMs: RETRY },
+  query: { after: OFFSET, follow: FOLLOW, retryMs: RETRY },
   textQuery: {
     access_token: "For `EventSource`, which cannot send headers. Only an `authorize` function can accept it.",
   },
@@ -36,7 +40,8 @@ export const STREAM: Route = {
   responses: {
     200: [
       "Each entry is an event with its offset as the ID, and the JSON `{offset, value, source}` as data. " +
-        "The last event has the type and ID `end`, and the data `{error}`, where null means that the task is done. " +
+        "The last event has the type and ID `end`, and the data `{error}`, where null means that the task is done, " +
+        "or with `follow=false` that the present entries have been sent. " +
         "If the response ends without it, reconnect with Last-Event-ID.",
       {},
       "text/event-stream",
@@ -55,12 +60,13 @@ export const STREAM: Route = {
 
 /** Never throws. After a failure that may pass, it omits the last event, so that the reader reconnects. */
 async function* eventsOf(call: Call, after: number | undefined, signal: AbortSignal): AsyncGenerator<string, void> {
-  const { retryMs } = call.query;
+  const { retryMs, follow } = call.query;
+  const options = { signal, follow: follow !== 0, ...(after !== undefined && { after }) };
   // Servers send the headers with the first bytes.
   yield retryMs === undefined ? HEARTBEAT : `retry: ${retryMs}\n\n`;
   let error = null;
   try {
-    for await (const entry of call.handle.stream(call.name, { signal, ...(after !== undefined && { after }) }))
+    for await (const entry of call.handle.stream(call.name, options))
       yield `id: ${entry.offset}\ndata: ${wholeJson({ ...entry, value: entry.value ?? null })}\n\n`;
   } catch (thrown) {
     if (signal.aborted) return;

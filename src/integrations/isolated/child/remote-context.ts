@@ -3,9 +3,10 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { ClassRegistry } from "../../../shared/arguments/classes.ts";
 import { asContext } from "../../../shared/arguments/context.ts";
+import { HOST_TIMERS, pipe } from "../../../work/tasks/run/steps/pipe.ts";
 import { logTextOf } from "../../../work/tasks/worker/attempt/log-text.ts";
 import { RUN_ID } from "../../../work/tasks/worker/attempt/run-id.ts";
-import { type Kind, MEMBERS } from "../contexts.ts";
+import { type IsolatedStep, type Kind, MEMBERS } from "../contexts.ts";
 import { unpack } from "../packed-errors.ts";
 import type { Outcome, Run } from "../protocol.ts";
 import { replicate, restore } from "../replicas.ts";
@@ -49,6 +50,10 @@ export class RemoteContext {
       return this.#controller.signal;
     });
     if (kind === "message") getter("held", () => !this.#hasEnded && !this.#controller.signal.aborted);
+    if (kind === "step") {
+      const step = context as IsolatedStep;
+      step.pipe = (name, parts) => pipe(step, HOST_TIMERS, name, parts);
+    }
     if (kind === "task") {
       getter("state", () => {
         // A replica is restored only once.

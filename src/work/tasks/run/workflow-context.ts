@@ -70,6 +70,13 @@ export interface RunningStep {
   publish(this: void, name: string, value: unknown): Promise<void>;
   /** Like `publish`, for a stream that `TaskHandle.stream` reads. A step that runs again appends its values again. */
   append(this: void, name: string, value: unknown): Promise<void>;
+  /**
+   * Appends text to a stream: the first part at once, and then the parts of each 100 ms as one entry. Returns the whole
+   * text once it is stored. If `parts` throws, it stores the text so far, and rejects with that error.
+   * @throws the reason of `signal`, even if `parts` then ends without an error
+   * @throws QuorateError `INVALID_ARGUMENT` if a part is not a string, or the task's streams are full
+   */
+  pipe(this: void, name: string, parts: AsyncIterable<string>): Promise<string>;
   /** Adds a line to the task's log, under this step's name. */
   log(this: void, ...values: unknown[]): void;
 }

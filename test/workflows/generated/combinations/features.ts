@@ -60,6 +60,7 @@ export const INTERRUPTIONS: Record<string, (library: MemoryLibrary) => unknown> 
 export const STEP_PRELUDES: Record<string, (step: RunningStep) => unknown> = {
   "RunningStep.log": (step) => step.log("working"),
   "RunningStep.publish": (step) => step.publish("step", step.attempt),
+  "RunningStep.pipe": (step) => step.pipe("piped", ReadableStream.from(["a", "b"])),
 };
 
 /** Each is added to the options of every call of a method. */

@@ -49,6 +49,8 @@ export interface TaskPublishedOptions<T = unknown> extends CallOptions {
 export interface TaskStreamOptions extends Pick<CallOptions, "signal"> {
   /** The offset of the last entry that the reader has, or 0; default: start at the oldest retained entry. */
   readonly after?: number;
+  /** With false, the reader ends at the entry that is last at its first read, whatever the task's state. Default: true. */
+  readonly follow?: boolean;
 }
 
 /** An entry of a task's stream. */
@@ -66,7 +68,7 @@ export const PUBLISHED: Spec<TaskPublishedOptions> = {
   ...is.CALL,
   until: rule("true, false or a function", (value) => typeof value === "boolean" || typeof value === "function"),
 };
-export const STREAM: Spec<TaskStreamOptions> = { ...is.SIGNAL, after: is.integer(0) };
+export const STREAM: Spec<TaskStreamOptions> = { ...is.SIGNAL, after: is.integer(0), follow: is.exactBoolean };
 
 /** How long a request waits with a single watch. */
 const PROMPT_REPLY_MS = 250;
@@ -141,12 +143,18 @@ export class OutputReader implements Disposable {
     }
   }
 
-  async *stream<T>(name: string, after: number | undefined): AsyncGenerator<TaskStreamEntry<T>, void, undefined> {
+  async *stream<T>(
+    name: string,
+    after: number | undefined,
+    follow: boolean,
+  ): AsyncGenerator<TaskStreamEntry<T>, void, undefined> {
     const description = `the stream ${JSON.stringify(name)} of task ${this.#id}`;
+    let end = follow ? Number.POSITIVE_INFINITY : undefined;
     for (let page: Page | undefined; ;) {
       page = await this.#readPage(name, after, page);
       const { record, dropped, last, entries } = page;
       after ??= dropped;
+      end ??= last;
       if (after < dropped) {
         const message = `${description} no longer has the entries ${after + 1} to ${dropped}, which continueWith() has dropped; omit after to start at the oldest retained entry`;
         throw new QuorateError("COMPACTED", GrpcStatus.outOfRange, message);
@@ -156,7 +164,7 @@ export class OutputReader implements Disposable {
           `task.stream: after is ${after}, but ${description} ends at ${last}; give an offset that this stream has yielded`,
         );
       }
-      while (after < last) {
+      while (after < Math.min(last, end)) {
         this.#ctx.throwIfDone();
         const path = OUTPUTS.entry(name, after + 1);
         const stored = record.state === "open" ? entries.shift() : await this.#archivedEntry(path);
@@ -166,6 +174,7 @@ export class OutputReader implements Disposable {
         const mark = page.rewoundAt?.includes(after) === true && ({ rewound: true } as const);
         yield { offset: ++after, value, ...(entry.source && { source: entry.source }), ...mark };
       }
+      if (after >= end) return;
       // An outage between two pages must not end the stream.
       this.#outlastsOutages = true;
       if (after < last) continue;

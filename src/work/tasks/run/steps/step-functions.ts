@@ -18,6 +18,7 @@ import type { Finish, StepHost, StepRunnerParts } from "../run-parts.ts";
 import { warnEffectsAfterCompletion } from "../step-warnings.ts";
 import type { RunningStep } from "../workflow-context.ts";
 import type { OutputKind } from "./outputs.ts";
+import { pipe } from "./pipe.ts";
 import { StepEffects } from "./step-effects.ts";
 import type { StepResults } from "./step-results.ts";
 
@@ -196,6 +197,7 @@ export class StepFunctions {
       effect: (key, value) => this.effects.add(scope, key, value),
       publish: (name, value) => this.#outputs.fromStep(scope, "publish", name, value),
       append: (name, value) => this.#outputs.fromStep(scope, "append", name, value),
+      pipe: (name, parts) => pipe(context, this.#parts.typeContext.store.clock, name, parts),
       log: (...values) => this.#host.addLogLine(values, step.name),
     };
     asContext(context);

@@ -1,0 +1,121 @@
+/** Implements `step.pipe` with `step.append`, for a worker, an isolated step and `mockStep`. */
+
+import type { Clock, Scheduled } from "../../../../environment.ts";
+import { invalidArgument } from "../../../../shared/arguments/check.ts";
+import { describe } from "../../../../shared/arguments/describe.ts";
+import type { RunningStep } from "../workflow-context.ts";
+
+/** The least time between two entries, unless the second is full or the last. */
+const JOIN_MS = 100;
+/** In UTF-16 code units. JSON needs up to 6 bytes for one, encryption adds a third, and an entry has at most 256 KiB. */
+const MAX_ENTRY_LENGTH = 16_384;
+
+type Timers = Pick<Clock, "after">;
+
+/** For callers without a client. */
+export const HOST_TIMERS: Timers = {
+  after(delayMs, run) {
+    const timer = setTimeout(run, delayMs);
+    return { cancel: () => clearTimeout(timer) };
+  },
+};
+
+export async function pipe(
+  { append, signal }: Pick<RunningStep, "append" | "signal">,
+  timers: Timers,
+  name: string,
+  parts: AsyncIterable<string>,
+): Promise<string> {
+  if (typeof parts?.[Symbol.asyncIterator] !== "function")
+    throw invalidArgument(`step.pipe: parts is ${describe(parts)}; give an async iterable of strings`);
+  signal.throwIfAborted();
+  const stopped = Promise.withResolvers<never>();
+  const writer = new JoiningWriter(async (entry) => await append(name, entry), timers, stopped.reject);
+  // A source may hang after an abort, or end without an error although its text is incomplete.
+  const onAbort = (): void => writer.fail(signal.reason);
+  signal.addEventListener("abort", onAbort);
+  try {
+    return await Promise.race([stopped.promise, copy(parts, writer)]);
+  } finally {
+    signal.removeEventListener("abort", onAbort);
+  }
+}
+
+async function copy(parts: AsyncIterable<string>, writer: JoiningWriter): Promise<string> {
+  let text = "";
+  try {
+    for await (const part of parts) {
+      if (typeof part !== "string") {
+        const remedy = "decode bytes with a TextDecoderStream, or use step.append for other values";
+        throw invalidArgument(`step.pipe: a part is ${describe(part)}, not a string; ${remedy}`);
+      }
+      text += part;
+      await writer.write(part);
+      if (writer.hasFailed) break;
+    }
+  } finally {
+    await writer.end();
+  }
+  return text;
+}
+
+/** Has one append in flight, so a slow store gets fewer and larger entries. */
+class JoiningWriter {
+  hasFailed = false;
+  readonly #append: (entry: string) => Promise<void>;
+  readonly #timers: Timers;
+  readonly #onFailure: (error: unknown) => void;
+  #pending = "";
+  #hasEnded = false;
+  #writing: Promise<void> | null = null;
+  /** Set until `JOIN_MS` after the latest append began. */
+  #timer: Scheduled | null = null;
+
+  constructor(append: (entry: string) => Promise<void>, timers: Timers, onFailure: (error: unknown) => void) {
+    this.#append = append;
+    this.#timers = timers;
+    this.#onFailure = onFailure;
+  }
+
+  /** Waits while a full entry is pending, which gives the source backpressure. */
+  async write(part: string): Promise<void> {
+    this.#pending += part;
+    this.#appendIfDue();
+    while (this.#writing !== null && this.#pending.length >= MAX_ENTRY_LENGTH) await this.#writing;
+  }
+
+  async end(): Promise<void> {
+    this.#hasEnded = true;
+    this.#appendIfDue();
+    while (this.#writing !== null) await this.#writing;
+    this.#timer?.cancel();
+  }
+
+  fail(error: unknown): void {
+    this.hasFailed = true;
+    this.#timer?.cancel();
+    this.#onFailure(error);
+  }
+
+  #appendIfDue(): void {
+    const isDue = this.#timer === null || this.#hasEnded || this.#pending.length >= MAX_ENTRY_LENGTH;
+    if (!isDue || this.hasFailed || this.#writing !== null) return;
+    let entry = this.#pending.slice(0, MAX_ENTRY_LENGTH);
+    // The second half of a surrogate pair may be in a part that has not arrived.
+    const isLast = this.#hasEnded && entry.length === this.#pending.length;
+    if (!isLast && /[\ud800-\udbff]/.test(entry.slice(-1))) entry = entry.slice(0, -1);
+    if (entry === "") return;
+    this.#pending = this.#pending.slice(entry.length);
+    this.#timer?.cancel();
+    this.#timer = this.#timers.after(JOIN_MS, () => {
+      this.#timer = null;
+      this.#appendIfDue();
+    });
+    this.#writing = this.#append(entry)
+      .catch((error: unknown) => this.fail(error))
+      .then(() => {
+        this.#writing = null;
+        this.#appendIfDue();
+      });
+  }
+}
