@@ -1,7 +1,6 @@
 /**
  * Tests catch-up with 50,000 keys of 256 bytes while writes continue. A killed member recovers from its snapshot and
- * the log after it, and a wiped member receives a snapshot from the leader. `bench/million.ts` measures the same with a
- * million keys.
+ * the log after it, and a wiped member receives a snapshot from the leader.
  */
 import assert from "node:assert/strict";
 import { after, afterEach, before, describe, test } from "node:test";
