@@ -16,15 +16,35 @@ export function findGlobalDispatcher(version: 1 | 2 = 1): Dispatcher | undefined
   return Reflect.get(globalThis, Symbol.for(`undici.globalDispatcher.${version}`)) as Dispatcher | undefined;
 }
 
-/** Returns the global dispatcher, restricted to HTTP/1.1. Returns undefined without undici, and under its mock. */
-export function http1Dispatcher(): Dispatcher | undefined {
-  const [legacy, current] = [findGlobalDispatcher(1), findGlobalDispatcher(2)];
-  // A mock has no connections, and `fetch` passes it the body in another form.
-  if (legacy === undefined || legacy.isMockActive || current?.isMockActive) return undefined;
+/** The global dispatchers for the two versions of the handler API. undici 6 sets only the legacy one. */
+export interface GlobalDispatchers {
+  readonly legacy: Dispatcher;
+  readonly current: Dispatcher;
+}
+
+/** Returns undefined without undici. */
+export function findGlobalDispatchers(): GlobalDispatchers | undefined {
+  const legacy = findGlobalDispatcher(1);
+  return legacy && { legacy, current: findGlobalDispatcher(2) ?? legacy };
+}
+
+export function isMocked({ legacy, current }: GlobalDispatchers): boolean {
+  return legacy.isMockActive === true || current.isMockActive === true;
+}
+
+/** Sends each request over HTTP/1.1, with the dispatcher that understands its handler. */
+export function overHttp1({ legacy, current }: GlobalDispatchers): Dispatcher {
   return {
     dispatch: (request, handler) =>
-      ("onConnect" in handler ? legacy : (current ?? legacy)).dispatch({ ...request, allowH2: false }, handler),
+      ("onConnect" in handler ? legacy : current).dispatch({ ...request, allowH2: false }, handler),
   };
+}
+
+/** Returns the global dispatcher, restricted to HTTP/1.1. Returns undefined without undici, and under its mock. */
+export function http1Dispatcher(): Dispatcher | undefined {
+  const found = findGlobalDispatchers();
+  // A mock has no connections, and `fetch` passes it the body in another form.
+  return found === undefined || isMocked(found) ? undefined : overHttp1(found);
 }
 
 interface FallbackOptions {

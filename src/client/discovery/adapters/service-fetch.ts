@@ -18,8 +18,9 @@ import type { Instance } from "../registry/instance.ts";
 import { headerName, registry } from "../registry/option-rules.ts";
 import { Callers } from "./callers.ts";
 import { hintAtDispatcher, withConnection } from "./fetch-dispatcher.ts";
+import { isRouted, sendGlobally } from "./global-fetch.ts";
 import { headerOf, isIdempotent, urlAt } from "./http-request.ts";
-import { sendOnce } from "./send-once.ts";
+import { type Send, sendOnce } from "./send-once.ts";
 
 /** A `fetch` function that treats host names as service names. Close it after use. */
 export interface ServiceFetch extends AsyncDisposable {
@@ -33,7 +34,7 @@ export interface ServiceFetch extends AsyncDisposable {
 export interface ServiceFetchOptions extends CallerOptions {
   /** The request header whose value is the key for the `consistentHash` policy. */
   readonly keyHeader?: string;
-  /** The function that sends requests. Default: the global `fetch`. */
+  /** The function that sends requests. Default: the global `fetch` at the time of each call. */
   readonly fetch?: (input: URL, init: RequestInit) => Promise<Response>;
 }
 
@@ -57,13 +58,17 @@ const FETCH: Spec<ServiceFetchOptions> = { ...CALLER, fetch: is.callback, keyHea
 export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOptions = {}): ServiceFetch {
   registry(services, "serviceFetch", "services");
   options = checkOptions("serviceFetch", options, FETCH);
-  const { fetch: send = fetch, keyHeader, ...callerOptions } = options;
+  const { fetch: custom, keyHeader, ...callerOptions } = options;
+  const initialFetch = fetch;
   const callers = new Callers(services, callerOptions);
 
   async function call(input: string | URL | Request, init: Parameters<ServiceFetch>[1] = {}): Promise<Response> {
     const request = input instanceof Request ? input : null;
     const url = new URL(input instanceof Request ? input.url : input);
+    if (isRouted(url)) return await initialFetch(input, init);
     const service = url.hostname;
+    const isGlobal = custom === undefined || custom === fetch;
+    const send: Send = custom ?? ((target, sent) => sendGlobally(service, target, sent));
     const method = (init.method ?? request?.method ?? "GET").toUpperCase();
     const headers = new Headers(init.headers ?? request?.headers);
     const key = init.key ?? headerOf(headers, keyHeader);
@@ -86,9 +91,11 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
       // body.
       const signals = signal === null ? attemptSignal : AbortSignal.any([attemptSignal, signal]);
       // The application's function may have its own dispatcher, which ours would replace.
-      const connection = send === fetch ? connectionOf(current, instance) : undefined;
+      const connection = isGlobal ? connectionOf(current, instance) : undefined;
       const sent = withConnection({ ...requestInit, signal: signals }, connection);
-      const response = await (idempotent || isStream ? send(target, sent) : sendOnce(send, instance, target, sent));
+      const response = await (idempotent || isStream
+        ? send(target, sent)
+        : sendOnce({ send, isGlobal }, instance, target, sent));
       if (!isErrorStatus(response.status)) return response;
       lastResponse = response;
       throw new StatusError(response);
@@ -107,7 +114,7 @@ export function serviceFetch(services: ServiceDiscovery, options: ServiceFetchOp
       // Like `fetch`, reject with the abort reason.
       if (signal?.aborted === true) throw signal.reason;
       const failure = error instanceof PossiblyDelivered ? error.cause : error;
-      if (send === fetch && !("dispatcher" in init)) hintAtDispatcher(failure);
+      if (isGlobal && !("dispatcher" in init)) hintAtDispatcher(failure);
       throw failure;
     }
   }
