@@ -22,6 +22,7 @@ import { type Exchange, exchange, type Limits } from "./exchange.ts";
 import type { HttpHandlerOptions } from "./options.ts";
 import { type Failure, failure, outcomeOf, type ResponseOutcome, retryAfterMs } from "./outcome.ts";
 import { Probe } from "./probe.ts";
+import { type Route, routeTo } from "./route.ts";
 import { type SignedTask, signedHeaders } from "./signed-headers.ts";
 
 export interface TaskRequest extends SignedTask {
@@ -52,7 +53,7 @@ type Suspect =
 export class Endpoint {
   /** The URL without its credentials and query. It is for operators, so keep it out of a failure's message. */
   readonly name: string;
-  readonly #url: URL;
+  readonly #route: Route;
   readonly #signatures: Signatures;
   readonly #signedPath: string;
   readonly #headers: Readonly<Record<string, string>>;
@@ -77,7 +78,7 @@ export class Endpoint {
       gatewayStatuses = [],
     } = options;
     this.name = url.origin + url.pathname;
-    this.#url = url;
+    this.#route = routeTo(url, options.proxy);
     this.#onOutage = options.onOutage;
     this.#signatures = signatures;
     this.#signedPath = options.signedPath ?? url.pathname + url.search;
@@ -88,7 +89,7 @@ export class Endpoint {
     this.#probe = new Probe({
       mode: options.probe ?? "auto",
       maxPauseMs: timeoutMs / 2,
-      send: () => exchange(url, { method: "HEAD", headers }, this.#limits),
+      send: () => exchange(this.#route, { method: "HEAD", headers }, this.#limits),
       meansDown: (status) => this.#gatewayStatuses.has(status) || this.#outageStatuses.has(status),
     });
   }
@@ -129,7 +130,7 @@ export class Endpoint {
       ...(await signedHeaders(this.#signatures, this.#signedPath, request)),
       [HEADERS.timeoutMs]: String(this.#limits.timeoutMs),
     };
-    return await exchange(this.#url, { method: "POST", headers, body, signal }, this.#limits);
+    return await exchange(this.#route, { method: "POST", headers, body, signal }, this.#limits);
   }
 
   #classify(request: TaskRequest, result: Exchange): ResponseOutcome {
@@ -248,7 +249,8 @@ function withCode(value: "ENDPOINT_DOWN" | "ENDPOINT_BUSY", error: UnavailableEr
 /** Returns null unless the status indicates a wrong configuration, which would fail every task. */
 function remedyFor(status: number): string | null {
   if (status >= 300 && status < 400) return "redirects are not followed, so give the final URL";
-  if (status === 401 || status === 403 || status === 407)
+  if (status === 407) return "give the proxy's user and password in the option proxy";
+  if (status === 401 || status === 403)
     return "check the secrets and the clocks of both sides, and set signedPath if a proxy changes the path";
   return status === 404 || status === 405 || status === 421 ? "check the URL" : null;
 }

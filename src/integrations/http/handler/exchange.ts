@@ -6,9 +6,11 @@
  * as a crash during the task: repeating the request could run the task twice, and not repeating it would cost an attempt.
  */
 // A namespace import would make the bundle read `http.WebSocket`, which loads undici.
-import { Agent, request as plainRequest } from "node:http";
-import { Agent as TlsAgent, request as tlsRequest } from "node:https";
+import { request as plainRequest } from "node:http";
+import { request as tlsRequest } from "node:https";
+import type { Socket } from "node:net";
 import { clearTimeout, setTimeout } from "node:timers";
+import type { Route, RoutedOptions } from "./route.ts";
 
 export interface Outgoing {
   readonly method: "HEAD" | "POST";
@@ -33,15 +35,19 @@ export interface Reply {
 /** Only an `unsent` request has certainly not reached the endpoint. */
 export type Exchange = Reply | { readonly kind: "unsent" | "broken" | "timeout"; readonly problem: string };
 
-const plainAgent = new Agent({ keepAlive: false });
-/** Resumes TLS sessions. */
-const tlsAgent = new TlsAgent({ keepAlive: false });
-
 /** Rejects only with the reason of the signal. */
-export async function exchange(url: URL, { body, ...outgoing }: Outgoing, limits: Limits): Promise<Exchange> {
+export async function exchange(route: Route, { body, ...outgoing }: Outgoing, limits: Limits): Promise<Exchange> {
   outgoing.signal?.throwIfAborted();
+  const { url, agent, isTunnel } = route;
   const isTls = url.protocol === "https:";
-  const request = (isTls ? tlsRequest : plainRequest)(url, { ...outgoing, agent: isTls ? tlsAgent : plainAgent });
+  let connection: Socket | undefined;
+  const onConnection = (socket: Socket): void => {
+    connection = socket;
+    // A probe has no signal, and must not keep a process alive whose worker has stopped.
+    if (outgoing.signal === undefined) socket.unref();
+  };
+  const options: RoutedOptions = { ...outgoing, agent, onTunnel: onConnection };
+  const request = (isTls ? tlsRequest : plainRequest)(url, options);
   const { promise, resolve } = Promise.withResolvers<Exchange>();
   let isConnected = false;
   const fail = (kind: "broken" | "timeout", problem: string): void =>
@@ -54,9 +60,10 @@ export async function exchange(url: URL, { body, ...outgoing }: Outgoing, limits
   ).unref();
   request.on("error", onError);
   request.on("socket", (socket) => {
-    socket.once(isTls ? "secureConnect" : "connect", () => (isConnected = true));
-    // A probe has no signal, and must not keep a process alive whose worker has stopped.
-    if (outgoing.signal === undefined) socket.unref();
+    // A request gets a tunnel's socket only after the TLS handshake.
+    if (isTunnel) isConnected = true;
+    else socket.once(isTls ? "secureConnect" : "connect", () => (isConnected = true));
+    onConnection(socket);
   });
   request.on("response", (response) => {
     const reply = {
@@ -78,6 +85,7 @@ export async function exchange(url: URL, { body, ...outgoing }: Outgoing, limits
   const result = await promise;
   clearTimeout(timer);
   request.destroy();
+  connection?.destroy();
   outgoing.signal?.throwIfAborted();
   return result;
 }

@@ -29,6 +29,11 @@ export interface HttpHandlerOptions {
   readonly callback?: HttpCallbackOptions;
   /** Further headers for each task and probe, such as a gateway's credentials. They are not signed. */
   readonly headers?: Readonly<Record<string, string>>;
+  /**
+   * A forward proxy for all requests, such as `http://user:password@proxy:3128`. Default: none, whatever the environment
+   * says.
+   */
+  readonly proxy?: string;
   /** The path and query that the service sees, if a proxy changes them. Default: those of the URL. */
   readonly signedPath?: string;
   /** Statuses that mean that the service is down and the request has not run, such as Cloudflare's 521. They use no attempt. */
@@ -109,6 +114,7 @@ export const OPTIONS: Spec<HttpHandlerOptions> = {
     [STRICT]: true,
   }),
   headers,
+  proxy: (value, call, name) => httpUrl(value, call, name).href as typeof value,
   signedPath: is.matching(/^\/[!-~]*$/, "a percent-encoded path with any query, such as /run?v=1"),
   outageStatuses,
   gatewayStatuses: statuses,
