@@ -4,6 +4,7 @@
  */
 import { isError } from "../../errors.ts";
 import * as is from "../../shared/arguments/rules.ts";
+import { warnOnce } from "../../shared/arguments/warning.ts";
 import { plainHandlerOf } from "./plain-handler.ts";
 
 /** The subset of `http.IncomingMessage` that `nodeListener` uses. */
@@ -21,7 +22,8 @@ export interface NodeResponse {
 }
 
 /**
- * Adapts a participant handler to a `node:http` request listener.
+ * Adapts a participant handler to a `node:http` request listener. If the handler throws, the connection is closed, with
+ * the warning `QUORATE_LISTENER_ERROR`.
  * @example
  * ```ts
  * http.createServer(nodeListener(participantHandler(participant, options))).listen(8080);
@@ -52,16 +54,28 @@ export function nodeListener(
       headers,
       ...(hasBody ? { body: streamOf(request), duplex: "half" as const } : {}),
     });
-    const fetchResponse = await handler(fetchRequest);
-    const body = new Uint8Array(await fetchResponse.arrayBuffer());
-    response.writeHead(fetchResponse.status, Object.fromEntries(fetchResponse.headers));
-    response.end(body);
+    try {
+      const fetchResponse = await handler(fetchRequest);
+      const body = new Uint8Array(await fetchResponse.arrayBuffer());
+      response.writeHead(fetchResponse.status, Object.fromEntries(fetchResponse.headers));
+      response.end(body);
+    } catch (error) {
+      // The request's own error means that its sender has disconnected.
+      if (!isError(error) || error !== Reflect.get(request, "errored")) report(error);
+      throw error;
+    }
   };
   return (request, response) => {
     respond(request, response).catch((error: unknown) =>
       response.destroy(isError(error) ? error : new Error(String(error))),
     );
   };
+}
+
+function report(error: unknown): void {
+  const problem = isError(error) ? (error.stack ?? error.message) : String(error);
+  const message = `nodeListener closed a connection, because its handler failed. Catch the error, and return a Response: ${problem}`;
+  warnOnce(message, "QUORATE_LISTENER_ERROR", String(error));
 }
 
 /**

@@ -1,7 +1,7 @@
 /** The two ways in which `nodeListener` calls a handler, and the timer of a coordinator's request, over real sockets. */
 import assert from "node:assert/strict";
 import { getEventListeners, once } from "node:events";
-import { createServer } from "node:http";
+import { createServer, request } from "node:http";
 import { test } from "node:test";
 import { httpParticipant, nodeListener, participantHandler } from "../../../src/core.ts";
 import { nodeClock } from "../../../src/shared/node/clock.ts";
@@ -120,4 +120,24 @@ test("a caller's signal cancels a request, and keeps no listener after any outco
   const cancelling = inDoubt(() => caller.abort(reason), { attemptTimeoutMs: 3_600_000 });
   await assert.rejects(cancelling, (error) => error === reason);
   assert.deepEqual(getEventListeners(caller.signal, "abort"), []);
+});
+
+test("nodeListener reports its handler's error, but not a sender's disconnection", async (t) => {
+  const warnings = t.mock.method(process, "emitWarning", () => undefined);
+  const [reading, failed] = [Promise.withResolvers<void>(), Promise.withResolvers<void>()];
+  const handler = async (request: Request) => {
+    if (request.method === "GET") throw new RangeError("no such room");
+    reading.resolve();
+    return new Response(await request.text().finally(failed.resolve));
+  };
+  const url = await listen(t, nodeListener(handler));
+  const upload = request(url, { method: "POST", headers: { "content-length": 9 } }).on("error", () => undefined);
+  upload.write("{");
+  await reading.promise;
+  upload.destroy();
+  await failed.promise;
+  await assert.rejects(fetch(url), { message: "fetch failed" });
+  const reported = warnings.mock.calls.filter((call) => call.arguments[1]?.code === "QUORATE_LISTENER_ERROR");
+  assert.equal(reported.length, 1);
+  assert.match(reported[0].arguments[0], /RangeError: no such room\n.*http-transport/);
 });
