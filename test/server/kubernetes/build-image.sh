@@ -9,7 +9,7 @@ CONDA=(kubernetes-{server,node,client}=1.34.3 kubernetes-helm=4.2.0 coredns=1.8.
 NPM=npm@11.21.3
 
 version=$(sed -n 's/^appVersion: "\(.*\)"/\1/p' "$checkout/deploy/helm/quorate/Chart.yaml")
-sources=$(cd "$checkout" && find bin dashboard proto scripts src package*.json deploy/Dockerfile -name node_modules -prune -o -type f -print0 |
+sources=$(cd "$checkout" && find bin proto scripts src package*.json deploy/Dockerfile -name node_modules -prune -o -type f -print0 |
   LC_ALL=C sort -z | xargs -0 cat | sha256sum | cut -c1-12)
 image=$STATE/images/quorate-$version-$sources
 

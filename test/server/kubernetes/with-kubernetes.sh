@@ -18,7 +18,8 @@ check_out() {
   echo "$folder"
 }
 # The release that the scenarios upgrade from.
-RELEASED_CHECKOUT=$(check_out f562a48c5); RELEASED_IMAGE=$("$here/build-image.sh" "$RELEASED_CHECKOUT")
+latest=$(node --print 'require(process.argv[1]).LATEST' "$checkout/test/upgrades/releases.ts")
+RELEASED_CHECKOUT=$(check_out "$latest"); RELEASED_IMAGE=$("$here/build-image.sh" "$RELEASED_CHECKOUT")
 IMAGE=${QUORATE_TEST_IMAGE:-$("$here/build-image.sh" "$checkout")}; IMAGE=$(realpath -m "${IMAGE%.tar}")
 [ -e "$IMAGE.tar" ] || { echo "$IMAGE.tar does not exist: set QUORATE_TEST_IMAGE to an archive in $STATE/images" >&2; exit 2; }
 export STATE RUN IMAGE RELEASED_{CHECKOUT,IMAGE}
