@@ -32,11 +32,12 @@ const textOf = async (response: Promise<Response>) => await (await response).tex
 
 async function startShop(t, { tls, service = "shop", address = "127.0.0.1" } = {}) {
   const bodies: string[] = [];
-  const listener = async (incoming, response) => {
+  const respond = async (incoming, response) => {
     if (incoming.url === "/moved") return void response.writeHead(307, { location: "/order" }).end();
     bodies.push(await text(incoming));
     response.end(`real ${incoming.url}`);
   };
+  const listener = (incoming, response) => void respond(incoming, response);
   const server = tls ? createTlsServer(tls, listener) : createServer(listener);
   await once(server.listen(0, "127.0.0.1"), "listening");
   t.after(() => server.close().closeAllConnections());
