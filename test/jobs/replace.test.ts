@@ -83,18 +83,38 @@ scenario(
     await using _worker = type.start({ concurrency: 4 });
     const first = await type.submit("a", { unique });
     await sleep(1_000);
-    await type.submit("b", { unique });
+    const second = await type.submit("b", { unique });
     await sleep(1_000);
+    const cleaning = await first.status({ details: true });
+    assert.deepEqual([cleaning.state, cleaning.replacedBy.id], ["running", second.id]);
     const last = await type.submit("c", { unique });
     await last.result();
     assert.deepEqual(
       events.filter((event) => event !== "a starts"),
       ["a has cleaned up", "c starts"],
     );
-    assert.equal((await first.status({ details: true })).replacedBy.id, last.id);
+    assert.equal((await first.status({ details: true })).replacedBy.id, second.id);
     assert.equal(await child.count({ state: "cancelled" }), 1);
   },
 );
+
+scenario("a follower's input names the successor, even one that has ended first", async ({ q, sleep }) => {
+  const inputs = [];
+  const notice = q.tasks.define("notice", ({ id, replacedBy }) => void inputs.push([id, replacedBy]));
+  const handler = async (_, task) => {
+    task.onCancel("release", () => sleep(3_000));
+    await task.receive("never");
+  };
+  const type = q.tasks.define("t", handler, { whenEnded: { cancelled: notice } });
+  await using _notices = notice.start();
+  await using _worker = type.start();
+  await type.submit(null, { id: "a", unique });
+  await sleep(1_000);
+  await type.submit(null, { id: "b", ...later });
+  await (await type.submit(null, { id: "c", ...later })).cancel();
+  await sleep(10_000);
+  assert.deepEqual(Object.fromEntries(inputs), { a: "b", b: "c", c: undefined });
+});
 
 scenario("a batch handler gets only the last task of each key", async ({ q, sleep }) => {
   const type = q.tasks.type("t");

@@ -30,14 +30,14 @@ scenario('"started" keeps one successor, whose key the earlier ending leaves alo
   assert.deepEqual([second.duplicate, (await type.submit(3, STARTED)).id], [false, second.id]);
 });
 
-scenario("retry() neither needs nor takes the key", async ({ q }) => {
+scenario("the cancellation of a failed task neither needs nor takes the key", async ({ q }) => {
   const type = q.tasks.type("t", { attempts: 1 });
   const worker = work(type, fail);
   const failed = await type.submit(1, FINISHED);
   await assert.rejects(failed.result());
   await worker.drain();
   const holder = await type.submit(2, FINISHED);
-  assert.deepEqual([await failed.retry(), await failed.cancel()], [true, true]);
+  assert.equal(await failed.cancel(), true);
   assert.equal((await type.submit(3, FINISHED)).id, holder.id);
 });
 

@@ -10,7 +10,7 @@ import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
 import { failedCleanups } from "./scenarios/failed-cleanups.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
-import { formerHolders } from "./scenarios/former-holders.ts";
+import { endedHolders, formerHolders } from "./scenarios/former-holders.ts";
 import { cancelledGroup, groups, unfinishedAdd } from "./scenarios/groups.ts";
 import { keptCheckpoints } from "./scenarios/kept-checkpoints.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
@@ -54,6 +54,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   completions,
   "unique-keys": uniqueKeys,
   "former-holders": formerHolders,
+  "ended-holders": endedHolders,
   ...requests,
   ...encryption,
   ...stepRecords,

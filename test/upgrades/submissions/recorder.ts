@@ -18,10 +18,10 @@ export async function loadVersion(root) {
   };
 }
 
-/** Leaves out the defaults, the numbers of leases and revisions, and the entries of former holders, which 0.13 lacks. */
+/** Leaves out the defaults, the numbers of leases and revisions, and the former holders and retry permits, which 0.13 lacks. */
 function comparable(name, value) {
   if (typeof value === "bigint" || name.endsWith("Revision")) return value > 0 || undefined;
-  if (Array.isArray(value)) return value.filter((op) => !op.request?.key?.includes("//unique/former/"));
+  if (Array.isArray(value)) return value.filter((op) => !/\/\/unique\/(former|retry)\//.test(op.request?.key ?? ""));
   return value === "" || value === false ? undefined : value;
 }
 

@@ -33,6 +33,8 @@ export function heldBySentence(
       return [...subject, ` is at its rate limit of ${limit} in ${formatDuration(windowMs)}`, ...end, ...behind];
     case "dependencies":
       return ["its dependencies have not finished", ...(ahead.length === 0 ? [] : [": ", ...ahead])];
+    case "formerHolder":
+      return ["cancelled work of a former holder of its unique key has not ended: ", ...ahead];
     case "noWorker":
       return ["no worker of ", ...subject, " is taking tasks"];
   }

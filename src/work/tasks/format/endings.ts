@@ -8,6 +8,7 @@
  *     n/cleanup/<id>    marks a task that failed after its cancellation
  *     y/<msg>/          chunks of a failed task's large input
  *     archive/<id>/     its steps
+ *     unique/…/<msg>    its entry as a former holder, or its retry permit; see `unique-marker.ts`
  */
 
 import { hex } from "../../../client/kv/ordered-ids.ts";
@@ -37,7 +38,7 @@ import {
   type OpenRecord,
   type TaskReference,
 } from "./task/record.ts";
-import { freeKeyOp } from "./unique-marker.ts";
+import { deleteRemainsOps, freeKeyOp, type KeyRemains } from "./unique-marker.ts";
 
 /** What a done or cancelled task retains. A failed task retains its whole input and dependencies, because a retry needs them. */
 const MAX_INPUT_BYTES = 4_096;
@@ -49,14 +50,19 @@ export function labelsOf({ record, history }: Pick<Task, "record" | "history">):
 }
 
 /** Returns the deletions of all keys of an unfinished task, except its record, its steps and its labels' entries. */
-export function deleteUnfinished({ keys, layout }: KeySpace, task: Task, record: OpenRecord): RequestOp[] {
+export function deleteUnfinished(
+  { keys, layout }: KeySpace,
+  task: Task,
+  record: OpenRecord,
+  remains?: KeyRemains,
+): RequestOp[] {
   const { id, message, blocked, holder } = task;
   const mayHave = (name: OptionalKey): boolean => holder?.mayHave[name] ?? true;
   const ops = [deleteOp(layout.attempts(record.messageId)), deleteOp(keys.cancellation(id))];
   if (message !== undefined) ops.push(deleteOp(message.key));
   if (blocked !== undefined) ops.push(deleteOp(blocked.key));
   if (record.key !== undefined) ops.push(deleteOp(keys.slot(encodeLimitKey(record.key), id)));
-  if (record.unique !== undefined) ops.push(freeKeyOp(keys, id, record, record.unique));
+  if (record.unique !== undefined) ops.push(freeKeyOp(keys, id, record, record.unique, remains));
   if (mayHave("inputChunks")) ops.push(deletePrefixOp(layout.chunks(record.messageId)));
   if (mayHave("state")) ops.push(deleteOp(keys.checkpoint(id)), deleteOp(keys.progress(id)));
   if (mayHave("checkpointChunks")) ops.push(deletePrefixOp(keys.checkpointChunks(id)));
@@ -74,6 +80,8 @@ export function deleteOutcome({ keys }: KeySpace, { id, history }: Task, record:
   if (record.state !== "failed" || history === undefined || stepBytes !== undefined)
     ops.push(deletePrefixOp(keys.archive(id)));
   if (isCancelled === true) ops.push(deleteOp(keys.failedCleanup(id)));
+  const { unique } = knownHistory(record, history);
+  if (unique !== undefined) ops.push(...deleteRemainsOps(keys, unique));
   if (chunks !== undefined) ops.push(deletePrefixOp(keys.inputChunks(chunks.messageId)));
   if (record.state === "done" && record.apart === true) {
     ops.push(deleteOp(keys.result(id)), deletePrefixOp(`${keys.result(id)}/`));
@@ -120,7 +128,12 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
       ? event.history
       : { ...event.history, labels, finishedAt: finishedAt ?? now, stepBytes: archive?.stepBytes };
   let history = retained(whole, record.state === "failed", open.messageId, putInput);
-  const success = deleteUnfinished(space, task, open);
+  const remains = remainsOf(open, event);
+  if (open.unique !== undefined && remains !== undefined) {
+    const { name, isReplaceable } = open.unique;
+    history = { ...history, unique: { name, isReplaceable, messageId: open.messageId } };
+  }
+  const success = deleteUnfinished(space, task, open, remains);
   const wakeKeys: ByteString[] = [];
   if (record.state !== "done" && event.follower !== undefined) {
     history = { ...history, follower: { type: event.follower, id: followerIdOf(event.follower, open.messageId) } };
@@ -173,6 +186,13 @@ export function finish(space: KeySpace, task: Task, open: OpenRecord, event: Fin
     parentChunks: report.largeResult,
     attempt,
   };
+}
+
+function remainsOf({ unique }: OpenRecord, { record, history, archive, lease }: Finishing): KeyRemains | undefined {
+  const [isFailed, hasChildren] = [record.state === "failed", archive?.hasChildren === true];
+  if (unique?.until !== "finished" || !(isFailed || hasChildren)) return undefined;
+  const isCancelled = record.state === "cancelled" || history.isCancelled === true;
+  return { lease, isCancelled, isFailed, hasChildren, replacedBy: history.replacedBy };
 }
 
 /** The dead letter and its chunks have no lease, because they are the only copy of the input. */

@@ -31,6 +31,7 @@ import { claimKeyOf, type KeySpace, type Position, type Task } from "./stage.ts"
 import { withBackoffs } from "./step-backoffs.ts";
 import {
   decodeBlocked,
+  decodeHistory,
   encodeBlocked,
   encodeOpen,
   encodeSlot,
@@ -45,7 +46,7 @@ import { encodeLimitKey } from "./task/keys.ts";
 import { indexOps } from "./task/labels.ts";
 import { generationOf, splitValue } from "./task/large-value.ts";
 import { encodeJson, MAX_LISTED_WAITS, needsMailbox, type OpenRecord, type TaskLocation } from "./task/record.ts";
-import { freeOnCancelOp, takeKeyOp } from "./unique-marker.ts";
+import { formerHolderOp, freeOnCancelOp, takeKeyOp } from "./unique-marker.ts";
 
 const UNCLAIMED = ["dependencies", "delay", "limits", "queue"] as const;
 /** A shorter wait is not carried through a key's backlog, so that a punctual worker moves the message unchanged. */
@@ -126,8 +127,14 @@ function submit(space: KeySpace, task: Task, event: Submission, now: number): Wr
     ...deadlineOps(space, id, deadline),
   ];
   success.push(...indexOps(keys, id, labels, labelsOf(task)));
-  if (location.unique !== undefined) success.push(takeKeyOp(keys, id, location, location.unique));
-  if (event.isCancelled === true) success.push(putOp(keys.cancellation(id), location.messageId));
+  const { unique, messageId } = location;
+  if (event.isCancelled === true) {
+    success.push(putOp(keys.cancellation(id), messageId));
+    const { replacedBy } = decodeHistory(task.history);
+    if (unique !== undefined) success.push(formerHolderOp(keys, unique.name, { id, messageId, replacedBy }));
+  } else if (unique !== undefined) {
+    success.push(takeKeyOp(keys, id, location, unique));
+  }
   let target: Partial<Target> = {};
   if (after.length > 0) {
     success.push(putOp(keys.blocked(id), encodeBlocked({ ...location, after, join, run })));

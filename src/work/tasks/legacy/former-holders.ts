@@ -6,7 +6,9 @@ import { prefixRange } from "../../../client/kv/requests.ts";
 import { scanValues } from "../../../client/kv/value-scan.ts";
 import { batchesOf } from "../../storage/bulk.ts";
 import type { OpenRecord } from "../format/task/record.ts";
-import { HOLDERS_PER_READ, unfinishedHolders } from "../store/steps/former-holders.ts";
+import { forgetHolders } from "../format/unique-marker.ts";
+import { HOLDERS_PER_READ, readFormerHolders } from "../store/steps/former-holders.ts";
+import { commit } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 
 const TYPES_PER_READ = 64;
@@ -20,7 +22,7 @@ export function awaitedAfter(id: string, holder: OpenRecord): string | undefined
 }
 
 /**
- * Deletes the entries of the tasks that have ended. For types without entries, that is one shared read.
+ * Deletes the entries that are stale. For types without entries, that is one shared read.
  * @param types of one store
  */
 export async function deleteStaleHolders(types: readonly TaskTypeContext[], ctx: OperationContext): Promise<void> {
@@ -39,7 +41,10 @@ async function sweep(typeContext: TaskTypeContext, ctx: OperationContext): Promi
   const { store, keys } = typeContext;
   try {
     for await (const { kvs } of scanValues(store, prefixRange(keys.allFormerHolders), {}, () => ctx.callOptions())) {
-      for (const entries of batchesOf(kvs, HOLDERS_PER_READ)) await unfinishedHolders(typeContext, entries, ctx);
+      for (const entries of batchesOf(kvs, HOLDERS_PER_READ)) {
+        const { stale } = await readFormerHolders(typeContext, entries, ctx);
+        if (stale.length > 0) await commit(typeContext, [forgetHolders(stale)], ctx);
+      }
     }
   } catch (error) {
     // A role that may only read the type has erased none of its tasks.

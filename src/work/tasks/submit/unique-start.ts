@@ -1,20 +1,23 @@
 /**
  * The check before a run of a task that holds its unique key until it has finished. The task waits until the key's former
- * holders have ended. With `onConflict: "replace"`, it also makes sure that no replacement is on its way.
+ * holders and their cancelled descendants have ended. With `onConflict: "replace"`, it also makes sure that no replacement is on its way.
  */
 
-import type { OperationContext } from "../../../client/context/operation-context.ts";
-import { getPrefixOp } from "../../../client/kv/multi-read.ts";
+import { OperationContext } from "../../../client/context/operation-context.ts";
+import { getPrefixOp, readKeys } from "../../../client/kv/multi-read.ts";
 import { ORDERED_ID_LENGTH, timeOfStamp } from "../../../client/kv/ordered-ids.ts";
 import { clusterContext } from "../../../client/session/cluster-context.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
+import { findFormerWork } from "../admin/repair/former-work.ts";
 import type { Task } from "../format/stage.ts";
 import { cancels } from "../format/task/format.ts";
 import { encodeLimitKey } from "../format/task/keys.ts";
-import type { UniqueKey } from "../format/task/record.ts";
+import type { OpenRecord, TaskReference, UniqueKey } from "../format/task/record.ts";
 import { relayKeyOf, submittingTypeOf } from "../format/task/sending-task.ts";
-import { HOLDERS_PER_READ, unfinishedHolders } from "../store/steps/former-holders.ts";
+import { forgetHolders } from "../format/unique-marker.ts";
+import { HOLDERS_PER_READ } from "../store/steps/former-holders.ts";
+import { commit } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { startReads } from "../store/unique-lookups.ts";
 
@@ -50,15 +53,15 @@ export async function checkUniqueStart(
   { id, record }: Task,
   signal: AbortSignal,
 ): Promise<"run" | "cancelled" | Snooze> {
-  if (record?.state !== "open" || record.unique === undefined) return "run";
-  const { messageId, unique, hasSteps } = record;
-  // A task with steps has started, and its key gains no earlier holders.
-  if (hasSteps && unique.isReplaceable !== true) return "run";
+  if (record?.state !== "open" || !isChecked(record)) return "run";
+  const { messageId, unique } = record;
   const { store } = typeContext;
   const inbox = unique.isReplaceable === true ? store.databaseServer?.inbox : undefined;
-  using ctx = clusterContext(store, { signal });
-  if ((await inbox?.moveUpTo(store.clock.wallClock(), ctx.callOptions())) === false)
+  using moving = clusterContext(store, { signal });
+  if ((await inbox?.moveUpTo(store.clock.wallClock(), moving.callOptions())) === false)
     return { type: "snooze", delayMs: MIN_SNOOZE_MS };
+  // A former holder can have more descendants than one timeout allows to read.
+  using ctx = new OperationContext(store.clock, { signal });
   for (let round = 0; ; round++) {
     const obstacle = await findObstacle(typeContext, { id, messageId, unique }, ctx);
     if (typeof obstacle === "string") return obstacle;
@@ -66,6 +69,27 @@ export async function checkUniqueStart(
     if (waitMs === undefined) return snoozeFor(typeContext, id, obstacle);
     await ctx.sleep(waitMs);
   }
+}
+
+/** A task with steps has started, and its key gains no earlier holders, unless a retry has taken that again. */
+function isChecked(record: OpenRecord): record is OpenRecord & { readonly unique: UniqueKey } {
+  const { unique, hasSteps } = record;
+  return unique?.until === "finished" && (!hasSteps || (unique.isReplaceable ?? unique.isRetaken) === true);
+}
+
+/** Returns the task for which the check makes this one wait, if that is due or may be snoozing for it. Writes nothing. */
+export async function formerWorkAhead(
+  typeContext: TaskTypeContext,
+  id: string,
+  record: OpenRecord,
+  ctx: OperationContext,
+): Promise<TaskReference | undefined> {
+  const { store, keys } = typeContext;
+  if (!isChecked(record) || (record.dueMs ?? 0) > store.clock.wallClock() + MAX_SNOOZE_MS) return undefined;
+  const holders = getPrefixOp(keys.formerHolders(record.unique.name), { limit: HOLDERS_PER_READ, maxCount: 0 });
+  const found = await readKeys(store, [keys.cancellation(id), holders], ctx);
+  if (found.has(keys.cancellation(id))) return undefined;
+  return (await findFormerWork(typeContext, [...found.values()], ctx)).work?.task;
 }
 
 /** Reads the task's own request with the entries, or two cancelled tasks could wait for each other. */
@@ -85,8 +109,8 @@ async function findObstacle(
     ...relays.map((prefix) => getPrefixOp(prefix, { keysOnly: true, limit: 1, maxCount: 0 })),
   ];
   const ageOf = (orderedId: string): number => store.clock.wallClock() - timeOfStamp(orderedId) || 0;
-  const formerHolder = (formerId: string, needsRun: boolean): Obstacle => ({
-    description: `the end of the cancelled task ${JSON.stringify(formerId)}, which held its unique key: check that task`,
+  const formerHolder = (formerId: string, needsRun: boolean, relation = ", which held"): Obstacle => ({
+    description: `the end of the cancelled task ${JSON.stringify(formerId)}${relation} its unique key: check that task`,
     ageMs: ageOf(messageId),
     // Its run may need this task's slots.
     isBrief: !needsRun && ageOf(messageId) < BRIEF_MS,
@@ -96,9 +120,17 @@ async function findObstacle(
     const found = await (state.uniqueStartReads ??= startReads(store)).read(reads, ctx, reads.length);
     if (cancels(found.get(keys.cancellation(id))?.value, messageId)) return "cancelled";
     const entries = [...found.values()].filter(({ key }) => key.startsWith(holders));
-    const [former] = await unfinishedHolders(typeContext, entries.slice(0, HOLDERS_PER_READ), ctx);
-    if (former !== undefined) return formerHolder(former.id, former.needsRun);
-    // The entries were stale, and may have hidden others.
+    const { work, obsolete } = await findFormerWork(typeContext, entries.slice(0, HOLDERS_PER_READ), ctx, {
+      completesReplacements: true,
+    });
+    if (obsolete.length > 0) await commit(typeContext, [forgetHolders(obsolete)], ctx);
+    if (work !== undefined) {
+      const { task, ancestor, needsRun } = work;
+      const relation =
+        ancestor && ` of type ${JSON.stringify(task.type)}, a descendant of ${JSON.stringify(ancestor)}, which held`;
+      return formerHolder(task.id, needsRun, relation);
+    }
+    // The entries were obsolete, and may have hidden others.
     if (entries.length > 0) continue;
     // A legacy client writes no entry.
     if (awaits !== undefined && found.has(keys.cancellation(awaits))) return formerHolder(awaits, true);

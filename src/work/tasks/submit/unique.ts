@@ -16,7 +16,7 @@ import { completeWithDescendants } from "../admin/repair/cancel-descendants.ts";
 import { absentTask } from "../format/stage.ts";
 import { decodeRecord } from "../format/task/format.ts";
 import type { UniqueKey } from "../format/task/record.ts";
-import { decodeMarker, holdsKey, replaceHolderOps, type UniqueMarker } from "../format/unique-marker.ts";
+import { decodeMarker, holdsKey, replaceOps, type UniqueMarker } from "../format/unique-marker.ts";
 import { uniqueLookups } from "../store/unique-lookups.ts";
 import { commitKeyed, type KeyedSubmission } from "./commit.ts";
 import { planReplacement } from "./replace.ts";
@@ -60,7 +60,7 @@ async function takeKey(submission: UniqueSubmission): Promise<string | null> {
       const { compare = [], success = [] } = receipt?.writesOf({ id: job.id, duplicate: false }) ?? {};
       const extraOps = {
         compare: [...conditions, ...compare],
-        success: holder === null ? success : [...replaceHolderOps(keys, unique.name, holder), ...success],
+        success: unique.isReplaceable ? [...replaceOps(keys, unique.name, holder, job.id), ...success] : success,
       };
       const submitting = { task, deadline, needsNoCapacity: holder !== null, extraOps };
       return await commitKeyed(submission, { ...job, unique: { ...unique, ...fields } }, options, submitting);

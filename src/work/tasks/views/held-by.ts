@@ -21,6 +21,7 @@ import { MAX_SLOTS_READ } from "../limits/usage-view.ts";
 import { overrideAt } from "../store/options/override-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { storedTypeLimits } from "../store/type-usage.ts";
+import { formerWorkAhead } from "../submit/unique-start.ts";
 
 const MAX_NAMED = 3;
 const MAX_COUNTED = 1_000;
@@ -57,7 +58,10 @@ export async function readHeldBy(
   try {
     const unfinished = isDependant ? await unfinishedDependencies(typeContext, id, ctx) : undefined;
     if (unfinished !== undefined) return { cause: "dependencies", ...unfinished };
-    return await readLimits(typeContext, id, status, record, ctx);
+    const byLimits = await readLimits(typeContext, id, status, record, ctx);
+    if (byLimits !== undefined || isDependant) return byLimits;
+    const former = await formerWorkAhead(typeContext, id, record, ctx);
+    return former && { cause: "formerHolder", tasks: [former], ahead: 1 };
   } catch (error) {
     if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
     return isDependant ? { cause: "dependencies", ...NOBODY, isLowerBound: true } : undefined;

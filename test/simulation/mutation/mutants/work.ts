@@ -365,7 +365,7 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/submit/unique-start.ts",
-        text: "return formerHolder(former.id, former.needsRun);",
+        text: "return formerHolder(task.id, needsRun, relation);",
         replacement: 'return "run";',
       },
     ],

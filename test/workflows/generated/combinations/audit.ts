@@ -116,7 +116,7 @@ function* heldKeys(
     if (length > concurrency && !fleet.limits.overridden.has(key))
       yield ["limits: the slots held while waiting", `${length} tasks of ${key}`];
   }
-  // A retried task runs without its unique key, and a cancellation frees it.
+  // A cancellation frees a unique key.
   const open = new Set(
     tasks.flatMap(({ id, state }) => (UNFINISHED.some((each) => each === state) && !trial.hastened.has(id) ? id : [])),
   );

@@ -53,6 +53,8 @@ export function checkUniqueKeys(
     if (call.holder !== null) coverage.hit(`tasks: duplicate until ${call.until}`);
   }
   for (const { key, last, deleted } of lifetimesUnder(reference, `${PREFIX}unique/`)) {
+    // A retry permit lasts as long as its failed task.
+    if (key.startsWith(`${PREFIX}unique/retry/`)) continue;
     const { id } = JSON.parse(last) as { readonly id: string };
     const task = tasks.find((each) => each.id === id);
     if (deleted?.revision !== (key.startsWith(KEYS.allFormerHolders) ? task?.finished : task?.ended)?.revision)

@@ -1,12 +1,11 @@
 /** Prepares the end of a task that no handler runs: a cancellation, the failure of a dependency, or an unreadable message. */
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
-import { readKeys } from "../../../../client/kv/multi-read.ts";
 import type { Change } from "../../format/events.ts";
 import type { Task } from "../../format/stage.ts";
 import type { StepData } from "../../format/steps/step-format.ts";
-import type { FinishedRecord, History, UniqueKey } from "../../format/task/record.ts";
-import { decodeMarker } from "../../format/unique-marker.ts";
+import type { FinishedRecord, History } from "../../format/task/record.ts";
 import { readOpenHistory } from "../../store/history.ts";
+import { readSuccessor } from "../../store/steps/former-holders.ts";
 import { archiveUnclaimed } from "../../store/steps/read-steps.ts";
 import { changeOf, commit } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -36,7 +35,8 @@ export async function finishUnclaimed(
   const { parent } = open;
   const history: History = {
     ...read,
-    ...(!isFailed && open.unique?.isReplaceable === true && (await successorOf(typeContext, id, open.unique, ctx))),
+    // A replacement writes its request too, which `unchanged` compares.
+    replacedBy: task.cancellation && (await readSuccessor(typeContext, open, ctx))?.replacedBy,
     key: read.key ?? open.key,
     ...(isFailed && task.position !== "held" ? { blocked: true, dueMs: open.dueMs } : { parent }),
   };
@@ -46,16 +46,4 @@ export async function finishUnclaimed(
     await commit(typeContext, [{ compare: unchanged, success: [chunk], wakeKeys: [] }], ctx);
   }
   return change;
-}
-
-/** Returns the task that has taken the key of a cancelled one. */
-export async function successorOf(
-  { store, keys }: TaskTypeContext,
-  id: string,
-  { name }: UniqueKey,
-  ctx: OperationContext,
-): Promise<Pick<History, "replacedBy">> {
-  const key = keys.uniqueMarker(name);
-  const marker = decodeMarker((await readKeys(store, [key], ctx)).get(key));
-  return marker === null || marker.id === id ? {} : { replacedBy: marker.id };
 }

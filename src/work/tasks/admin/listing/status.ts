@@ -25,6 +25,7 @@ import type { AttemptFailure } from "../../format/task/task-error.ts";
 import { readHistory, readInput } from "../../store/history.ts";
 import { readResult, withResult } from "../../store/outcome.ts";
 import { currentDueAt, currentStage } from "../../store/steps/current-waits.ts";
+import { readSuccessor } from "../../store/steps/former-holders.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { readTimeline, type TaskTimeline } from "./timeline.ts";
 
@@ -66,8 +67,11 @@ export interface TaskHolder extends Pick<WorkerInfo, "session" | "host" | "pid">
 
 /** What keeps a task from starting. */
 export interface TaskHold {
-  /** `noWorker` also covers workers that are all paused or unavailable, but not busy ones. */
-  readonly cause: "pause" | "concurrency" | "rate" | "dependencies" | "noWorker";
+  /**
+   * `noWorker` also covers workers that are all paused or unavailable, but not busy ones. With `formerHolder`, `tasks` has
+   * a cancelled task that held this one's unique key, or a cancelled descendant of such a task, which has yet to end.
+   */
+  readonly cause: "pause" | "concurrency" | "rate" | "dependencies" | "noWorker" | "formerHolder";
   /** Whether a pause or a limit is that of the task's key, or of its whole type. */
   readonly scope?: "key" | "type";
   /** The concurrency, or the number of starts in `windowMs`. */
@@ -96,7 +100,7 @@ export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
     readonly finishedAt?: number;
     /** Set while the task is running. */
     readonly worker?: TaskHolder;
-    /** Absent unless a pause, a limit, a dependency or the lack of a worker holds the task. */
+    /** Absent unless a pause, a limit, a dependency, a former holder of its unique key or the lack of a worker holds the task. */
     readonly heldBy?: TaskHold;
     /**
      * Failed attempts, oldest first. A crashed one has the code `ATTEMPT_LOST`. Each error has its stack and causes,
@@ -109,8 +113,9 @@ export type TaskDetails<Out, In = unknown> = TaskStatus<Out> &
     readonly follower?: TaskReference;
     /** The task whose ending this one follows, if its input is retained and can be read. */
     readonly follows?: TaskReference;
-    /** The previous and the next holder of its unique key, with `onConflict: "replace"`. */
+    /** The task that its submission has cancelled, with `onConflict: "replace"`. */
     readonly replaces?: TaskReference;
+    /** The task whose submission has cancelled this one. It is set from then on, also during the cleanups. */
     readonly replacedBy?: TaskReference;
   };
 
@@ -217,7 +222,9 @@ export async function addDetails<Out>(
   record: TaskRecord,
   ctx: OperationContext,
 ): Promise<TaskDetails<Out>> {
-  const history = await readHistory(typeContext, id, record, ctx);
+  let history = await readHistory(typeContext, id, record, ctx);
+  if (record.state === "open")
+    history = { ...history, replacedBy: (await readSuccessor(typeContext, record, ctx))?.replacedBy };
   const { submittedAt, startedAt, finishedAt, errors = [], after = [] } = history;
   const dueAt = record.state === "open" && status.state === "waiting" ? currentDueAt(record, status) : undefined;
   const worker = status.state === "running" ? await readHolder(typeContext, id, record, ctx) : undefined;

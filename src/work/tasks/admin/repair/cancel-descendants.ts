@@ -205,7 +205,7 @@ async function cancelDescendants(
 }
 
 /** Returns the types to which this client lacks access. */
-async function cancelPermitted(
+export async function cancelPermitted(
   typeContext: TaskTypeContext,
   ids: readonly string[],
   before: ReadonlySet<string>,
@@ -242,19 +242,34 @@ export async function cancelLeftByMembers(
   ctx: OperationContext,
 ): Promise<string[]> {
   const denied = new Set<string>();
-  const prefix = memberPrefixOf(group);
-  // Only a member with steps has an archive.
-  const archives = typeContext.keys.archive(prefix).slice(0, -1);
-  for await (const { kvs } of scanValues(typeContext.store, prefixRange(archives), {}, () => ctx.callOptions())) {
-    // The mention of a child may be split between two chunks.
-    const parents = kvs.filter(({ key, value }) => !key.endsWith("/0000") || MENTIONS_CHILD.test(value));
-    const ids = new Set(parents.map(({ key }) => prefix + key.slice(archives.length).split("/")[0]));
-    for (const batch of batchesOf([...ids], CONCURRENT_READS)) {
+  for await (const ids of finishedParents(typeContext, memberPrefixOf(group), ctx)) {
+    for (const batch of batchesOf(ids, CONCURRENT_READS)) {
       const types = await Promise.all(batch.map((id) => cancelPermitted(typeContext, [id], new Set(), ctx, true)));
       for (const type of types.flat()) denied.add(type);
     }
   }
   return [...denied];
+}
+
+/** Yields, in batches, the IDs with a prefix whose tasks have finished and may have had children. */
+export async function* finishedParents(
+  { store, keys }: TaskTypeContext,
+  prefix: string,
+  ctx: OperationContext,
+): AsyncGenerator<string[]> {
+  // Only a task with steps has an archive.
+  const archives = keys.archive(prefix).slice(0, -1);
+  for await (const { kvs } of scanValues(store, prefixRange(archives), {}, () => ctx.callOptions())) {
+    // The mention of a child may be split between two chunks.
+    const parents = kvs.filter(({ key, value }) => !key.endsWith("/0000") || MENTIONS_CHILD.test(value));
+    const suffixes = new Set(parents.map(({ key }) => key.slice(archives.length).split("/")[0] ?? ""));
+    yield Array.from(suffixes, (suffix) => prefix + decodeURIComponent(suffix));
+  }
+}
+
+/** Whether a task whose ID begins with `run` is a child of that run or of a continuation. */
+export function isChildOf(run: string, id: string): boolean {
+  return CHILD_SUFFIX.test(id.slice(run.length));
 }
 
 /** Returns the type of a marker's children, and their run or group. */

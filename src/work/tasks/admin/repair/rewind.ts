@@ -36,6 +36,7 @@ import type { TaskTypeContext } from "../../store/type-context.ts";
 import type { FindTask } from "../messages/mailbox.ts";
 import { readFailed, readFailedSteps, requireInput } from "./failed-task.ts";
 import { reopen } from "./reopen.ts";
+import { retakeKey } from "./retake-key.ts";
 import { requireChildren } from "./retried-children.ts";
 import { type DryRun, dryRunResult, requireExpected } from "./rewind-expectation.ts";
 import { completeRewind, REWIND_GRACE_MS, stageRewind } from "./rewind-journal.ts";
@@ -166,6 +167,7 @@ class Rewind {
     if (typeof task === "string" || task.stored.recordKv.modRevision !== modRevision) return null;
     if (task.history.isCancelled === true) return unchanged("cancelling");
     requireInput(task);
+    if ((await retakeKey(typeContext, task, ctx)) === null) return null;
     const steps = await readFailedSteps(typeContext, task, ctx);
     if (steps === null) return null;
     const isCompleted = await this.#isCompleted(steps.data);
@@ -187,7 +189,7 @@ class Rewind {
   async #try(token: ByteString, result: TaskRewindResult, writing: Promise<boolean>): Promise<boolean> {
     this.#tries.set(token, result);
     const isWritten = await writing.catch((error: unknown) => {
-      if (isRefusal(error) || hasCode(error, "QUEUE_FULL")) this.#tries.delete(token);
+      if (isRefusal(error) || hasCode(error, "QUEUE_FULL", "FAILED_PRECONDITION")) this.#tries.delete(token);
       throw error;
     });
     if (!isWritten) this.#tries.delete(token);

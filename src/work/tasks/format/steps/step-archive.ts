@@ -51,6 +51,8 @@ export interface ArchiveWrites {
   readonly stepBytes: number | undefined;
   /** Whether a failed task has finished a step, or submitted a child or members. */
   readonly hasWorked?: boolean;
+  /** Whether it has called a child or added members, in any of its runs. */
+  readonly hasChildren?: boolean;
   /** The messages of a done task that must become failed deliveries before `commit`. */
   readonly unreceived?: readonly UnreceivedMessage[];
   /** Must be written before `commit`, each in its own request. */
@@ -103,6 +105,7 @@ export function archiveWrites(
   return {
     stepBytes: packed.length === 0 ? undefined : packed.length,
     hasWorked: isFailed && hasWorked(data),
+    hasChildren: hasCalls(data) || data.keys().some((path) => path.startsWith(PATHS.allChildren)),
     unreceived,
     chunks: isInline ? [] : puts,
     commit: isInline ? [...puts, ...deletions] : deletions,

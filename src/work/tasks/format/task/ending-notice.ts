@@ -21,6 +21,8 @@ export interface EndedTask extends TaskReference {
   readonly state: "failed" | "cancelled";
   /** Why it has failed. */
   readonly reason?: string | undefined;
+  /** Set if a submission with `onConflict: "replace"` has cancelled it: the ID of that task, which has the same type. */
+  readonly replacedBy?: string | undefined;
   /** Its key for per-key limits. */
   readonly key?: string | undefined;
   readonly labels?: TaskLabels | undefined;
@@ -49,10 +51,10 @@ export function noticeOp(
   id: string,
   ending: ByteString,
   record: Exclude<FinishedRecord, { readonly state: "done" }>,
-  { key, labels, finishedAt = 0 }: History,
+  { replacedBy, key, labels, finishedAt = 0 }: History,
 ): RequestOp {
   const reason = record.state === "failed" ? record.reason : undefined;
-  const notice: EndingNotice = { id, state: record.state, reason, key, labels, finishedAt };
+  const notice: EndingNotice = { id, state: record.state, reason, replacedBy, key, labels, finishedAt };
   return putOp(keys.endingNotices(record.state) + ending, encodeJson(notice));
 }
 

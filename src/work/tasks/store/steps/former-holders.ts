@@ -1,47 +1,61 @@
-/** Finds the former holders of unique keys that have not ended; see `../../format/unique-marker.ts`. */
+/** Reads the former holders of unique keys; see `../../format/unique-marker.ts`. */
 
 import type { OperationContext } from "../../../../client/context/operation-context.ts";
-import { readNamed } from "../../../../client/kv/multi-read.ts";
-import { getOp } from "../../../../client/kv/requests.ts";
-import type { KeyValue } from "../../../../shared/wire/kv.ts";
-import { isRecordOf } from "../../format/task/format.ts";
-import { decodeFormerHolder, type FormerHolder, forgetHolders } from "../../format/unique-marker.ts";
-import { commit } from "../stored-task.ts";
+import { readKeys, readNamed } from "../../../../client/kv/multi-read.ts";
+import { comparison, getOp } from "../../../../client/kv/requests.ts";
+import type { Compare, KeyValue } from "../../../../shared/wire/kv.ts";
+import { isOpenValue, isRecordOf } from "../../format/task/format.ts";
+import type { TaskLocation } from "../../format/task/record.ts";
+import { decodeFormerHolder, type FormerHolder } from "../../format/unique-marker.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 import { lastRunOps } from "./read-steps.ts";
 
 /** A key seldom has more than one entry. Each takes three reads, and etcd allows 128 operations in a transaction. */
 export const HOLDERS_PER_READ = 32;
 
-export interface UnfinishedHolder extends FormerHolder {
+export interface StoredHolder extends FormerHolder {
+  readonly entry: KeyValue;
   /** Whether it can end only in another run; see `lastRunOps`. */
   readonly needsRun: boolean;
 }
 
+export interface Successor extends Pick<FormerHolder, "replacedBy"> {
+  readonly unchanged: Compare;
+}
+
 /**
- * Returns the unfinished tasks of these entries, and deletes the other entries, which are damaged or whose task a legacy
- * process has ended. That needs no condition, because a task that has ended never has the same message ID again.
+ * An entry is stale if it is damaged, or if its task has been ended, retried or removed since it was written.
  * @param entries at most `HOLDERS_PER_READ`
  */
-export async function unfinishedHolders(
-  typeContext: TaskTypeContext,
+export async function readFormerHolders(
+  { store, keys }: TaskTypeContext,
   entries: readonly KeyValue[],
   ctx: OperationContext,
-): Promise<readonly UnfinishedHolder[]> {
-  const { store, keys } = typeContext;
-  const holders = entries.flatMap((entry) => {
+): Promise<{ readonly holders: readonly StoredHolder[]; readonly stale: readonly KeyValue[] }> {
+  const decoded = entries.flatMap((entry) => {
     const holder = decodeFormerHolder(entry);
-    return holder === null ? [] : [{ entry, id: holder.id, messageId: holder.messageId }];
+    return holder === null ? [] : [{ ...holder, entry }];
   });
-  const reads = holders.map(({ id }) => ({ record: getOp(keys.record(id)), work: lastRunOps(keys, id) }));
+  const reads = decoded.map(({ id }) => ({ record: getOp(keys.record(id)), work: lastRunOps(keys, id) }));
   const found = reads.length === 0 ? [] : (await readNamed(store, { reads }, ctx)).reads;
-  const unfinished = holders.flatMap((holder, at) => {
+  const holders = decoded.flatMap((holder, at) => {
     const { record, work = [] } = found[at] ?? {};
-    const kv = record?.kvs[0];
-    if (kv === undefined || !isRecordOf(kv.value, holder.messageId)) return [];
+    const value = record?.kvs[0]?.value;
+    if (value === undefined || (holder.hasEnded ? isOpenValue(value) : !isRecordOf(value, holder.messageId))) return [];
     return [{ ...holder, needsRun: work.some(({ kvs }) => kvs.length > 0) }];
   });
-  const stale = entries.filter((entry) => !unfinished.some((holder) => holder.entry === entry));
-  if (stale.length > 0) await commit(typeContext, [forgetHolders(stale)], ctx);
-  return unfinished;
+  return { holders, stale: entries.filter((entry) => !holders.some((holder) => holder.entry === entry)) };
+}
+
+/** Finds out whether an unfinished task has been replaced. Returns undefined, without a read, if it has no unique key. */
+export async function readSuccessor(
+  { store, keys }: TaskTypeContext,
+  { unique, messageId }: Pick<TaskLocation, "unique" | "messageId">,
+  ctx: OperationContext,
+): Promise<Successor | undefined> {
+  if (unique === undefined) return undefined;
+  const key = keys.formerHolder(unique.name, messageId);
+  const entry = (await readKeys(store, [key], ctx)).get(key);
+  const unchanged = comparison(key, { modRevision: entry?.modRevision ?? 0 });
+  return { replacedBy: decodeFormerHolder(entry)?.replacedBy, unchanged };
 }

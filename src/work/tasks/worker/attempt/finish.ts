@@ -6,13 +6,13 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
 import { cancelChildrenIn } from "../../admin/changes/cancel.ts";
-import { successorOf } from "../../admin/changes/finish-unclaimed.ts";
 import type { Change, Finishing } from "../../format/events.ts";
 import { delaySendersOp } from "../../format/steps/step-archive.ts";
 import { pendingIn } from "../../format/steps/step-format.ts";
 import { cancels, decodeRecord } from "../../format/task/format.ts";
 import type { FinishedRecord, History, Job } from "../../format/task/record.ts";
 import type { StepLog } from "../../run/log/step-log.ts";
+import { readSuccessor, type Successor } from "../../store/steps/former-holders.ts";
 import { warnUnreceived } from "../../store/steps/unreceived.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { failDeliveries } from "./failed-deliveries.ts";
@@ -40,15 +40,11 @@ export async function finishTask(
   const { typeContext, delivery, log } = task;
   const { keys, resultLeases } = typeContext;
   if (record.state === "cancelled" && log !== null) await cancelChildren(task, log);
-  if (record.state === "cancelled" && delivery.value.unique?.isReplaceable === true) {
-    using ctx = contextOf(task);
-    const successor = await successorOf(typeContext, delivery.value.id, delivery.value.unique, ctx);
-    task = { ...task, history: { ...task.history, ...successor } };
-  }
   const localRun = typeContext.state.completions.localRuns.beginFinish(delivery.value.id);
   let { parent } = delivery.value;
   let request =
     record.state === "failed" && task.history.isCancelled !== true ? keys.cancellation(delivery.value.id) : null;
+  const mayBeReplaced = delivery.value.unique !== undefined && record.state !== "done" && request === null;
   let failedMessages: Set<number> | undefined;
   for (let hasLostLease = false; ;) {
     try {
@@ -60,10 +56,11 @@ export async function finishTask(
       if (unreceived.length > 0) await failDeliveries(typeContext, delivery, unreceived);
       for (const { number } of unreceived) (failedMessages ??= new Set()).add(number);
       const { effects, result } = options;
+      const successor = mayBeReplaced ? await successorOf(task) : undefined;
       let change = task.plan({
         type: "finish",
         record,
-        history: task.history,
+        history: successor === undefined ? task.history : { ...task.history, replacedBy: successor.replacedBy },
         lease,
         archive,
         parent,
@@ -72,6 +69,7 @@ export async function finishTask(
         effects,
       });
       if (request !== null) change = { ...change, compare: [...change.compare, isAbsent(request)] };
+      if (successor !== undefined) change = { ...change, compare: [...change.compare, successor.unchanged] };
       const hasChunks = (change.chunks?.length ?? 0) + (change.parentChunks?.length ?? 0) > 0;
       await delivery.settleWith(hasChunks ? await writeChunks(delivery, change) : change);
       if (localRun !== undefined) localRun.record = storedRecord(keys.record(delivery.value.id), change);
@@ -81,7 +79,7 @@ export async function finishTask(
         const [found] = request === null ? [] : await delivery.claim.read(rangeRequest(request));
         if (cancels(found?.value, delivery.messageId)) return false;
         if (found !== undefined) request = null;
-        // Either the task's or its parent's mailbox has changed, or the claim is lost and this write throws.
+        // Either a mailbox or the task's successor has changed, or the claim is lost and this write throws.
         await delivery.write(log === null ? [] : [delaySendersOp(keys, delivery.value.id)]);
         task = { ...task, hasNotices: true };
       } else if (hasCode(error, "PERMISSION_DENIED") && parent !== undefined && record.state !== "done") {
@@ -132,6 +130,12 @@ function storedRecord(key: ByteString, { success }: Change): FinishedRecord | nu
 async function cancelChildren(task: FinishingTask, log: StepLog): Promise<void> {
   using ctx = contextOf(task);
   await cancelChildrenIn(task.typeContext, log.data, ctx);
+}
+
+async function successorOf(task: FinishingTask): Promise<Successor | undefined> {
+  using ctx = contextOf(task);
+  const { messageId, value } = task.delivery;
+  return await readSuccessor(task.typeContext, { messageId, unique: value.unique }, ctx);
 }
 
 async function grantLease(task: FinishingTask, { state }: FinishedRecord): Promise<LeaseId> {
