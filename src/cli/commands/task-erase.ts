@@ -37,8 +37,7 @@ export function addErase(task: Command, terminal: Terminal): void {
     return withTaskAdvice(terminal, command, async ({ q, print, format }) => {
       let checks = 0;
       const onWait = (unfinished: number): void => {
-        if (checks++ === QUIET_CHECKS)
-          terminal.err(`waiting for workers to end ${unfinished} of the cancelled tasks\n`);
+        if (checks++ === QUIET_CHECKS) terminal.err(`waiting for workers to end ${unfinished} of the tasks\n`);
       };
       const erased = await q.tasks.erase({ labels, waitMs: timeout, onWait });
       if (erased === 0 && format !== "json") warn(terminal, `no task has the labels ${labelsText(labels)}`);

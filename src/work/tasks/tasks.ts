@@ -213,9 +213,9 @@ export class Tasks {
 
   /**
    * Cancels the tasks with these labels in all types, waits for their handlers and cleanup steps, and deletes them. Returns
-   * their number. Not atomic, but safe to repeat.
-   * @throws QuorateError `FAILED_PRECONDITION` if a failed task's cleanup needs an operator, or tasks were submitted
-   * meanwhile; `TIMEOUT` if a cancelled task has not ended within `waitMs`
+   * their number. It also waits for the tasks that are submitted meanwhile without a delay. Not atomic, but safe to repeat.
+   * @throws QuorateError `FAILED_PRECONDITION` if an active schedule has the labels, a failed task's cleanup needs an operator,
+   * or a task that was submitted meanwhile has failed or remains; `TIMEOUT` if a task has not ended within `waitMs`
    */
   erase(options: TaskEraseOptions): Promise<number> {
     return erase(this.#services.sessions.store, (name) => this.type(name), options);

@@ -64,7 +64,8 @@ test("deletes nothing if a cancelled task does not end within waitMs", async () 
   const waits = [];
   await assert.rejects(run(q.tasks.erase({ labels: ann, waitMs: 2_000, onWait: (count) => waits.push(count) })), {
     code: "TIMEOUT",
-    message: /nothing was deleted, because 1 of the cancelled tasks did not end within 2s/,
+    message:
+      /nothing was deleted, because 1 of the tasks did not end within 2s, such as "a" of the type "stuck" \(running\)/,
   });
   assert.deepEqual([[...new Set(waits)], await found(ann)], [[1], ["stuck a"]]);
 });

@@ -42,6 +42,8 @@ export interface Selection extends Pick<BulkOptions, "limit">, Pick<TaskScanOpti
   readonly shown?: ReadonlyMap<string, Shown> | undefined;
   /** Leaves the unfinished relays of `tx.submit`, which `withdrawRelays` selects by the tasks that they would submit. */
   readonly skipsRelays?: boolean;
+  /** A further test, which only the task's record and stage may decide. */
+  readonly only?: (task: StoredTask) => boolean;
 }
 
 export function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
@@ -55,7 +57,7 @@ export type Select = (task: StoredTask) => Promise<StoredTask | null>;
 /** @param begunAt the revision at which the call began */
 export function selectorOf(
   typeContext: TaskTypeContext,
-  { search, asOf = Number.POSITIVE_INFINITY, shown, skipsRelays = false }: Selection,
+  { search, asOf = Number.POSITIVE_INFINITY, shown, skipsRelays = false, only }: Selection,
   begunAt: number,
   ctx: OperationContext,
 ): Select {
@@ -63,7 +65,7 @@ export function selectorOf(
   const isNamed = ({ id }: StoredTask): boolean => id.startsWith(search.prefix) && shown?.has(id) !== false;
   return async (found) => {
     if (skipsRelays && found.record.state === "open" && isSubmittingType(typeContext.type)) return null;
-    const task = isNamed(found) ? await matcher.confirm(found) : null;
+    const task = isNamed(found) && only?.(found) !== false ? await matcher.confirm(found) : null;
     if (task === null) return null;
     const [version, seen] = [versionOf(task), shown?.get(task.id)];
     if (version.createdAt > begunAt || version.changedAt > asOf || (seen && !isAsShown(version, seen))) return null;
