@@ -40,6 +40,20 @@ function serve(handler, options = {}) {
   return { world, run, store, type, worker, events, taskFailures, series, view, rows, complete, stored };
 }
 
+for (const [stage, attempts] of [
+  ["waits for a retry", 2],
+  ["has failed", 1],
+]) {
+  test(`a mail address in the name of a step that ${stage} is in no metric or statistics, and the error is still shown`, async () => {
+    const options = { attempts, retry: () => 3_600_000 };
+    const handler = (_, task) => task.step("invite pkg@1.2.3 to ada.l+x@example.co.uk;bø@bücher.de", fail, options);
+    const { run, type, series, rows, stored } = serve(handler);
+    await run(type.submit(null));
+    assert.deepEqual(await rows(), [["invite pkg@*.*.* to *;*", 1, "RangeError: HTTP 503"]]);
+    assert.doesNotMatch(stored() + (await series()).join(), /ada|example|cher/);
+  });
+}
+
 for (const localBackoffMs of [0, 60_000]) {
   test(`each failed attempt counts once despite replays, with localBackoffMs ${localBackoffMs}`, async () => {
     const handler = async (_, task) => {

@@ -16,8 +16,15 @@ export const OTHER = "_OTHER";
 /** Matches a UUID, long hexadecimal string or number that forms a whole word in a name. */
 const ID = /(?<![a-z\d])(?:[a-f\d]{8}(?:-[a-f\d]{4}){3}-[a-f\d]{12}|[a-f\d]{12,}|\d+)(?![a-z\d])/gi;
 
+/** Matches a mail address, but no version such as `pkg@1.2.3`. It starts only at a separator, which keeps the time linear. */
+const ADDRESS = /(?<![^\s:;/=,|"<([{])[^\s:;/=,|"<([{@]+@[\p{L}\d.-]+\.\p{L}{2,}/gu;
+
+export function withoutAddresses(name: string): string {
+  return name.includes("@") ? name.replace(ADDRESS, "*") : name;
+}
+
 export function withoutIds(name: string): string {
-  return name.replace(ID, "*");
+  return withoutAddresses(name).replace(ID, "*");
 }
 
 export function destinationAttributes({ system, kind, name, group }: Destination): Record<string, string> {

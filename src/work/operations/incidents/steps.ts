@@ -3,7 +3,7 @@
 import type { Operator } from "../operator.ts";
 import { countActivity, type StepFailures, withError } from "../views/activity.ts";
 import { MAX_NAMES } from "../views/names.ts";
-import { stepAttempts } from "../views/step-attempts.ts";
+import { stepAttempts, waitsNamed } from "../views/step-attempts.ts";
 import { causeOf, type Result } from "./result.ts";
 
 const MIN_STEP_FAILURES = 3;
@@ -24,12 +24,13 @@ export async function checkSteps(operator: Operator): Promise<Result> {
     remedy: "Fix the cause. A task that still retries the step continues by itself, and a failed one needs a retry.",
     params: { type, id: last.id },
     // A filter needs the exact name, so there is none for a row such as `ship *`.
-    ...(last.step === (name ?? last.step) && {
-      lists: {
-        "Tasks that retry it": { type, step: last.step, stepState: "waiting" },
-        "Failed tasks": { type, state: "failed", step: last.step, stepState: "failed" },
-      },
-    }),
+    ...(last.step === (name ?? last.step) &&
+      !last.step.includes("*") && {
+        lists: {
+          "Tasks that retry it": { type, step: last.step, stepState: "waiting" },
+          "Failed tasks": { type, state: "failed", step: last.step, stepState: "failed" },
+        },
+      }),
   }));
   if (isTruncated) return { findings, unknown: `only the first ${MAX_NAMES} task types were read` };
   const hasMore = frequent.length === failingSteps.rows.length && failingSteps.count > frequent.length;
@@ -39,7 +40,7 @@ export async function checkSteps(operator: Operator): Promise<Result> {
 /** The counts cover an hour, so the task with the latest failure tells whether the step has recovered. */
 async function isStillFailing({ type, last: { id, step, at } }: StepFailures, operator: Operator): Promise<boolean> {
   const { q, call } = operator;
-  const { failingStep } = await stepAttempts({ type, id }, [{ kind: "step", name: step }], operator);
+  const { failingStep } = await stepAttempts({ type, id }, await waitsNamed({ type, id }, step, operator), operator);
   if (failingStep !== undefined) return true;
   if (q.store.clock.wallClock() - at > RECENT_FAILURE_MS) return false;
   // An ID sorts before all others that start with it.

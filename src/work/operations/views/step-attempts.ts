@@ -3,10 +3,12 @@
 import { OperationContext } from "../../../client/context/operation-context.ts";
 import { readKeys } from "../../../client/kv/multi-read.ts";
 import { prefixEnd, rangeRequest } from "../../../client/kv/requests.ts";
+import { withoutAddresses } from "../../../client/telemetry/attributes.ts";
 import { SortOrder, SortTarget } from "../../../shared/wire/kv.ts";
 import { PATHS, type Step, stepsIn } from "../../tasks/format/steps/step-format.ts";
 import { decodeRecord } from "../../tasks/format/task/format.ts";
 import type { TaskReference, TaskWait } from "../../tasks/format/task/record.ts";
+import { readRecords } from "../../tasks/store/dependencies.ts";
 import { readFinishedHistory } from "../../tasks/store/history.ts";
 import { readArchive, readerFor, readRuns } from "../../tasks/store/steps/read-steps.ts";
 import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
@@ -39,7 +41,20 @@ export async function stepAttempts(
   return failingStep.failures > 0 ? { failingStep } : {};
 }
 
-/** Returns the latest error that a task has stored for its steps of this name, or null. */
+/** Returns the steps that a task waits to retry, and that the statistics know by this name. */
+export async function waitsNamed(
+  { type, id }: TaskReference,
+  name: string,
+  { q, call }: Operator,
+): Promise<TaskWait[]> {
+  if (!name.includes("*")) return [{ kind: "step", name }];
+  using ctx = new OperationContext(q.store.clock, call);
+  const [record] = await readRecords(q.store, [{ type, id }], ctx);
+  const waits = (record?.state === "open" && record.waits) || [];
+  return [...waits.filter((wait) => withoutAddresses(wait.name) === name), { kind: "step", name }];
+}
+
+/** Returns the latest error that a task has stored for the steps that the statistics know by this name, or null. */
 export async function stepError({ type, id }: TaskReference, name: string, operator: Operator): Promise<string | null> {
   const { typeContext } = tasksToShow(operator).type(type).childType;
   const { store, keys, codec } = typeContext;
@@ -48,13 +63,20 @@ export async function stepError({ type, id }: TaskReference, name: string, opera
   if (kv === undefined) return null;
   const record = decodeRecord(kv.key, kv.value);
   const history = record.state === "open" ? record : await readFinishedHistory(typeContext, id, record, ctx);
-  const steps =
+  const waits = record.state === "open" ? await waitsNamed({ type, id }, name, operator) : [];
+  const all =
     "state" in history
-      ? await latestSteps(typeContext, id, [name], ctx)
+      ? await latestSteps(
+          typeContext,
+          id,
+          waits.slice(0, MAX_NAMES).map((wait) => wait.name),
+          ctx,
+        )
       : stepsIn((await readArchive(typeContext, id, history, ctx)) ?? new Map(), { skipsDamaged: true });
-  const step = steps.filter((each) => each.kind === "step" && each.name === name && each.error !== undefined).at(-1);
+  const steps = all.filter((each) => each.name === name || withoutAddresses(each.name) === name);
+  const step = steps.filter((each) => each.kind === "step" && each.error !== undefined).at(-1);
   // A step that uses its task's attempts leaves its error with the attempt.
-  const stored = step?.error ?? (steps.some((each) => each.name === name) ? undefined : history.errors?.at(-1)?.error);
+  const stored = step?.error ?? (steps.length > 0 ? undefined : history.errors?.at(-1)?.error);
   if (stored === undefined) return null;
   const error = codec.cipher.showError(stored);
   return causeOf(`${error.name}: ${error.message}`);

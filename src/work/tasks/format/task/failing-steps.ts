@@ -16,7 +16,7 @@ export interface FailingStep {
     /** In Unix milliseconds. */
     readonly at: number;
     readonly id: string;
-    /** The exact name. */
+    /** The exact name, except that a mail address is `*`. */
     readonly step: string;
   };
 }

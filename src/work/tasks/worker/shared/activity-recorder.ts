@@ -5,7 +5,7 @@ import { isResponseLost } from "../../../../client/connection/no-space.ts";
 import { OperationContext } from "../../../../client/context/operation-context.ts";
 import { describeNamed } from "../../../../client/kv/names.ts";
 import { comparison, putOp, rangeRequest } from "../../../../client/kv/requests.ts";
-import { withoutIds } from "../../../../client/telemetry/attributes.ts";
+import { withoutAddresses, withoutIds } from "../../../../client/telemetry/attributes.ts";
 import type { Scheduled } from "../../../../environment.ts";
 import { inBackground } from "../../../../shared/arguments/background.ts";
 import type { LeaseId } from "../../../../shared/wire/kv.ts";
@@ -57,7 +57,7 @@ export class ActivityRecorder {
 
   countStepFailure({ id, step }: Readonly<Record<"id" | "step", string>>): void {
     const at = Math.floor(this.#typeContext.store.clock.wallClock());
-    const last = { at, id, step };
+    const last = { at, id, step: withoutAddresses(step) };
     addFailingStep(this.#pendingSteps, { name: withoutIds(step), minutes: { [minuteOf(at)]: 1 }, last });
     if (this.#pendingSteps.size > MAX_PENDING_STEPS) this.#keepSteps(this.#pendingSteps.values());
     this.#schedule();
