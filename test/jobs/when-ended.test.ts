@@ -97,6 +97,63 @@ scenario("a follower has no follower, but a task with a similar ID has", async (
   );
 });
 
+for (const [kind, mailBoth] of Object.entries({
+  children: (task, mail) => Promise.all(["a", "b"].map((to) => task.spawn(to, mail, to))),
+  members: async (task, mail) => {
+    const mails = task.group("mails", mail);
+    await mails.add("all", () => [{ input: "a" }, { input: "b" }]);
+    await mails.settled();
+  },
+  grandchildren: (task, _mail, relay) => task.call("relay", relay, null),
+})) {
+  scenario(
+    `an alert's ${kind} that fail cause no further alert, even after a retry`,
+    async (client) => {
+      const { tasks } = client.q;
+      const mail = tasks.define(kind, refuse, BOTH);
+      const relay = tasks.define("relay", (_, task) => Promise.all(["a", "b"].map((to) => task.spawn(to, mail, to))));
+      const alert = tasks.define("alert", async (_, task) => {
+        await mailBoth(task, mail, relay);
+      });
+      for (const type of [mail, relay, alert]) type.start().on("failed", () => {});
+      await mail.submit("first", { id: "first" });
+      await client.sleep(30_000);
+      const failed = await Array.fromAsync(mail.list({ state: "failed" }));
+      assert.equal(failed.length, 3);
+      const child = mail.handle(failed.find(({ id }) => id !== "first").id);
+      await child.retry();
+      await client.sleep(30_000);
+      const { state, follower } = await child.status({ details: true });
+      assert.deepEqual([state, follower, await endings(client)], ["failed", undefined, ["first failed"]]);
+    },
+    /QUORATE_WHEN_ENDED .*gets no follower "alert", because a follower of that type has led to/,
+  );
+}
+
+scenario(
+  "an escalation gets a follower of each type once",
+  async (client) => {
+    const { tasks } = client.q;
+    const inputs = [];
+    const failing = (name, failed) => tasks.define(name, refuse, { attempts: 1, whenEnded: { failed } });
+    const [ship, refund, ticket] = [failing("ship", "undo"), failing("refund", "review"), failing("ticket", "alert")];
+    const following = (name, child) =>
+      tasks.define(name, async (input, task) => {
+        inputs.push(input);
+        await task.spawn("next", child, null);
+      });
+    const followers = [following("undo", refund), following("review", ticket), following("alert", ship)];
+    for (const type of [ship, refund, ticket, ...followers]) type.start().on("failed", () => {});
+    await ship.submit(null);
+    await client.sleep(60_000);
+    assert.deepEqual(
+      inputs.map((input) => [input.type, "followers" in input]),
+      ["ship", "refund", "ticket"].map((type) => [type, false]),
+    );
+  },
+  /"ship": a failed task gets no follower "undo"/,
+);
+
 scenario("crashes and lost responses of the workers neither lose nor repeat a follower", async (client, world) => {
   const job = client.q.tasks.type("job", BOTH);
   await job.submitAll(Array.from({ length: 300 }, () => ({ input: "ok", ...LATER })));
@@ -205,6 +262,20 @@ scenario("a purge by label deletes the notices of those tasks, and a narrower on
   await using _worker = startJobs(client);
   await client.sleep(30_000);
   assert.deepEqual(await endings(client), ["b cancelled", "c cancelled"]);
+});
+
+scenario("removeFailed() keeps the follower of a failure, as remove() does", async (client) => {
+  const labels = { customer: "a" };
+  const alert = client.q.tasks.type("alert", { maxLength: 1 });
+  const blocker = await alert.submit({ id: "blocker", state: "first" }, LATER);
+  await using _jobs = startJobs(client, { attempts: 1, whenEnded: { failed: alert } });
+  const job = client.q.tasks.type("job");
+  await job.submit("no", { id: "a", labels });
+  await client.sleep(1_000);
+  assert.deepEqual([await job.removeFailed({ labels }), await countKeys(client, "ended/")], [1, 1]);
+  await blocker.cancel();
+  await client.sleep(20_000);
+  assert.deepEqual(await endings(client), ["a failed", "blocker first"]);
 });
 
 scenario("erasing a customer creates no follower and leaves none, but others get theirs", async (client, world) => {

@@ -11,7 +11,7 @@ async function withOrder(pay, options = {}) {
   const setup = labelled();
   const refund = setup.start("a-refund", pay, { attempts: 2 });
   const order = setup.start("order", async (_, task) => {
-    await task.onCancel("refund", async () => void (await refund.submit(null, { id: "r", labels, ...options })));
+    await task.onCancel("refund", async () => (await refund.submit(null, { id: "r", labels, ...options })).id);
     await task.receive("shipped");
   });
   await setup.run(order.submit(null, { id: "o", key: "ann", labels }));

@@ -36,6 +36,25 @@ export const reactions: Readonly<Record<string, Scenario>> = {
       assert.deepEqual((await digest.handle(id).status({ details: true })).input, [1n, 2n]);
     },
   },
+  /** Since 0.14, it has the types of the followers that have led to it. */
+  "child-of-follower": {
+    async write({ q, name }) {
+      const type = q.tasks.type(name, followed(name));
+      await using _worker = type.work(() => {});
+      const spawned = Promise.withResolvers();
+      await using _follower = q.tasks
+        .type(`${name}-follower`)
+        .work(async (_, task) => spawned.resolve((await task.spawn("again", type, null, later)).id));
+      await (await type.submit(null, later)).cancel();
+      return await spawned.promise;
+    },
+    async resume({ q, name, saved }) {
+      const child = q.tasks.type(name, followed(name)).handle(saved);
+      await child.cancel();
+      const { state, follower } = await child.status({ details: true });
+      assert.deepEqual([state, follower], ["cancelled", undefined]);
+    },
+  },
   "pending-cleanup-of-replaced": {
     async write({ q, name }) {
       const type = booking(q, name, []);

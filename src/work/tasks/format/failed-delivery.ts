@@ -9,6 +9,7 @@ import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { retained } from "./endings.ts";
 import type { UnreceivedMessage } from "./steps/step-archive.ts";
+import { followerIdOf, noticeOp } from "./task/ending-notice.ts";
 import { encodeFinished, encodeHistory } from "./task/format.ts";
 import type { TaskKeys } from "./task/keys.ts";
 import { indexOps, MAX_LABELS, type TaskLabels } from "./task/labels.ts";
@@ -23,6 +24,7 @@ export interface DoneRecipient extends Pick<Job, "id" | "labels"> {
 /**
  * Returns the writes of a failed delivery, each for its own request. Repeating them changes nothing.
  * @param keys those of the sending type
+ * @param follower that type's `whenEnded.failed`. The caller puts its `endingMarker` afterwards.
  */
 export function failedDeliveryOps(
   keys: TaskKeys,
@@ -30,6 +32,7 @@ export function failedDeliveryOps(
   message: UnreceivedMessage,
   lease: LeaseId,
   now: number,
+  follower?: string,
 ): RequestOp[] {
   const id = `${recipient.messageId}-${message.number.toString(36)}`;
   const input: SendingInput = { name: message.name, id: message.id, value: textOf(message.value) };
@@ -40,6 +43,7 @@ export function failedDeliveryOps(
     labels,
     submittedAt: message.sentAt,
     finishedAt: now,
+    follower: follower === undefined ? undefined : { type: follower, id: followerIdOf(follower, id) },
   };
   const chunks: RequestOp[] = [];
   const history = retained(whole, true, id, (at, part) =>
@@ -48,10 +52,12 @@ export function failedDeliveryOps(
   const reason = libraryText(
     `the task ${recipient.id} is done, and has not received the message ${JSON.stringify(message.name)} with ID ${JSON.stringify(message.id)}`,
   );
+  const record = { state: "failed", reason, attempts: 0 } as const;
   const success = [
-    putOp(keys.record(id), encodeFinished({ state: "failed", reason, attempts: 0 }), lease),
+    putOp(keys.record(id), encodeFinished(record), lease),
     putOp(keys.history("failed", id), encodeHistory(history), lease),
     ...indexOps(keys, id, labels, undefined, lease),
+    ...(follower === undefined ? [] : [noticeOp(keys, id, id, record, history)]),
   ];
   return [...chunks, { type: "txn", request: { compare: [isAbsent(keys.record(id))], success, failure: [] } }];
 }

@@ -7,8 +7,9 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { batchesOf, commitEach } from "../../storage/bulk.ts";
 import type { Change, TaskEvent } from "../format/events.ts";
 import { type StoredTask, storedKeys, storedTask, type Task } from "../format/stage.ts";
-import { type Ending, isFollower } from "../format/task/ending-notice.ts";
+import { type Ending, isFollower, mayBeFollowedBy } from "../format/task/ending-notice.ts";
 import { decodeRecord } from "../format/task/format.ts";
+import type { Job } from "../format/task/record.ts";
 import { requestOf, transition } from "../format/transitions.ts";
 import { decodeSettings } from "./options/type-settings.ts";
 import { nameOf, storedFollower } from "./options/when-ended.ts";
@@ -25,15 +26,23 @@ export type TaskChange = (task: StoredTask) => Promise<Change | null> | Change |
 /** Applies an event to a task now. */
 export function changeOf(typeContext: TaskTypeContext, task: Task, event: TaskEvent): Change | null {
   if ((event.type === "finish" || event.type === "unreadable") && event.record.state !== "done")
-    event = { ...event, follower: followerOf(typeContext, task.id, event.record.state) };
+    event = {
+      ...event,
+      follower: followerOf(typeContext, { id: task.id, followers: event.history.followers }, event.record.state),
+    };
   return transition(typeContext, task, event, typeContext.store.clock.wallClock());
 }
 
 /** A client without the option uses the type's record, which it has read with the task. */
-function followerOf({ type, state, settings }: TaskTypeContext, id: string, ending: Ending): string | undefined {
+export function followerOf(
+  { type, state, settings }: TaskTypeContext,
+  task: Pick<Job, "id" | "followers">,
+  ending: Ending,
+): string | undefined {
   const own = state.whenEnded?.[ending];
   const follower = own === undefined ? storedFollower(decodeSettings(settings.record?.value), ending) : nameOf(own);
-  return follower === undefined || isFollower({ type, id }) ? undefined : follower;
+  if (follower === undefined || isFollower({ type, id: task.id })) return undefined;
+  return mayBeFollowedBy(follower, task) ? follower : undefined;
 }
 
 /** Commits changes of different tasks atomically, and returns whether their conditions held. */

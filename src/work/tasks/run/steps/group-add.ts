@@ -16,6 +16,7 @@ import type { ByteString } from "../../../../shared/wire/kv.ts";
 import { CHUNK_BYTES } from "../../../storage/chunks.ts";
 import { type AddCursor, cursorPathOf, itemPathsOf } from "../../format/steps/added-items.ts";
 import type { Step, StepWrites } from "../../format/steps/step-format.ts";
+import { followersBelow } from "../../format/task/ending-notice.ts";
 import { decodeHead, idOfMember, memberAt } from "../../format/task/group-format.ts";
 import { encodeJson } from "../../format/task/record.ts";
 import type { StepLog } from "../log/step-log.ts";
@@ -79,6 +80,7 @@ export async function submitItems(
   const memberBytes = MEMBER_OVERHEAD_BYTES + packed.length / cursor.count;
   if (items.length !== cursor.count) throw malformed(`the items of the step ${JSON.stringify(step.name)}`);
   const parent = { type: typeContext.type, id: delivery.value.id };
+  const followers = followersBelow(typeContext.type, delivery.value);
   const [head] = await delivery.claim.read(rangeRequest(keys.groupHead(group)));
   let total = head === undefined ? 0 : decodeHead(head).count;
   const writesAfter = (count: number): StepWrites =>
@@ -86,7 +88,13 @@ export async function submitItems(
   const submitBatch = (size: number): Promise<number> => {
     const members = items.slice(submitted, submitted + size).map(({ input, options }, at) => {
       const member = memberAt(group, total + at + 1);
-      return { id: idOfMember(member), input, options, write: putOp(keys.members(group, "open") + member.number, "") };
+      return {
+        id: idOfMember(member),
+        input,
+        options,
+        followers,
+        write: putOp(keys.members(group, "open") + member.number, ""),
+      };
     });
     return type.submitTogether(members, (count) => ({
       compare: [delivery.condition],

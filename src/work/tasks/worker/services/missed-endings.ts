@@ -1,6 +1,7 @@
 /**
  * Writes the notices of `whenEnded` that are missing, because the process that ended the task did not know
- * of the option. Every process writes the history of a failed or cancelled task, and only a notice adds its `follower`.
+ * of the option, and warns of the endings whose follower would loop.
+ * Every process writes the history of a failed or cancelled task, and only a notice adds its `follower`.
  *
  * Times decide which endings are due a follower. The cursor's revision only saves reads, and is not trusted once a restore
  * or a move has renumbered the keys.
@@ -15,7 +16,7 @@ import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { batchesOf, commitEach } from "../../../storage/bulk.ts";
 import { cursorOps, type EndingCursor, replaceHistoryOp } from "../../format/notice-writes.ts";
-import { type Ending, followerIdOf, isFollower, noticeOp } from "../../format/task/ending-notice.ts";
+import { type Ending, followerIdOf, isFollower, mayBeFollowedBy, noticeOp } from "../../format/task/ending-notice.ts";
 import { decodeRecord, knownHistory } from "../../format/task/format.ts";
 import type { History } from "../../format/task/record.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -82,7 +83,14 @@ async function repair(
     const kv = histories.get(keys.history(ending, id));
     if (kv === undefined || isFollower({ type, id })) return [];
     const history = knownHistory({ state: "cancelled" }, kv);
-    return history.follower === undefined && (history.finishedAt ?? 0) >= since ? [{ id, kv, history }] : [];
+    if (history.follower !== undefined || (history.finishedAt ?? 0) < since) return [];
+    if (mayBeFollowedBy(follower, history)) return [{ id, kv, history }];
+    const subject = `task ${JSON.stringify(type)}: a ${ending} task gets no follower ${JSON.stringify(follower)}`;
+    const cause = `because a follower of that type has led to the task ${JSON.stringify(id)}, which could loop`;
+    const remedy = "do that work in the follower's own steps, or in a type with another follower";
+    const fields = { taskType: type, taskId: id };
+    logOf(store.clock).warnOnce(`${subject}, ${cause}; ${remedy}`, "QUORATE_WHEN_ENDED", subject, fields);
+    return [];
   });
   if (missed.length === 0) return;
   const records = await readKeys(
