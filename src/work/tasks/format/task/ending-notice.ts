@@ -11,7 +11,7 @@ import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import type { TaskKeys } from "./keys.ts";
 import type { TaskLabels } from "./labels.ts";
-import { encodeJson, type FinishedRecord, type History, type TaskReference } from "./record.ts";
+import { encodeJson, type FinishedRecord, type History, type Job, type TaskReference } from "./record.ts";
 
 export const ENDINGS = ["failed", "cancelled"] as const;
 export type Ending = (typeof ENDINGS)[number];
@@ -31,7 +31,7 @@ export interface EndedTask extends TaskReference {
 }
 
 /** Its `reason` is in the stored form. */
-export type EndingNotice = Omit<EndedTask, "type">;
+export type EndingNotice = Omit<EndedTask, "type"> & Pick<Job, "followers">;
 
 /**
  * A follower has no follower. Its ID says what it is, because no release can drop that. The ID ends with a hash of itself
@@ -46,15 +46,25 @@ export function isFollower({ type, id }: TaskReference): boolean {
   return id.startsWith("ended:") && id === followerIdOf(type, id.slice("ended:".length, id.lastIndexOf(":")));
 }
 
+/** Returns the `followers` of a task's children and members. */
+export function followersBelow(type: string, { id, followers }: Pick<Job, "id" | "followers">): Job["followers"] {
+  return isFollower({ type, id }) ? [...(followers ?? []), type] : followers;
+}
+
+/** A type that has led to the task would loop, as an alert does whose mail fails. */
+export function mayBeFollowedBy(follower: string, { followers }: Pick<Job, "followers">): boolean {
+  return followers?.includes(follower) !== true;
+}
+
 export function noticeOp(
   keys: TaskKeys,
   id: string,
   ending: ByteString,
   record: Exclude<FinishedRecord, { readonly state: "done" }>,
-  { replacedBy, key, labels, finishedAt = 0 }: History,
+  { replacedBy, key, labels, finishedAt = 0, followers }: History,
 ): RequestOp {
   const reason = record.state === "failed" ? record.reason : undefined;
-  const notice: EndingNotice = { id, state: record.state, reason, replacedBy, key, labels, finishedAt };
+  const notice: EndingNotice = { id, state: record.state, reason, replacedBy, key, labels, finishedAt, followers };
   return putOp(keys.endingNotices(record.state) + ending, encodeJson(notice));
 }
 
