@@ -24,7 +24,7 @@ const DRAWBACKS: Readonly<Record<number, string>> = {
   4: "lacks the function inspect_task_key",
   5: "notifies every client of every task",
   6: "has slower conditional writes",
-  7: "has slower concurrent writes",
+  7: "has slower concurrent writes, and applies tx.submit with unique or debounce in the order of the calls, not of the commits",
 };
 
 export interface Connecting {

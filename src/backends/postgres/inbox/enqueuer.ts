@@ -95,6 +95,8 @@ export class Enqueuer {
   readonly #typeOf: (name: string) => AnyType;
   readonly #messageIds: OrderedIds;
   readonly #states = new WeakMap<SqlClient, ConnectionState>();
+  /** The message ID in each write that is a relay's. */
+  readonly #relayIds = new WeakMap<StagedWrite, ByteString>();
 
   constructor(store: PostgresStore, table: InboxTable, mover: Mover, tasks: Tasks) {
     this.#store = store;
@@ -161,11 +163,14 @@ export class Enqueuer {
     state.lastMessage = turn.then(() => ended.promise);
     const relayWith: Relays["relayWith"] = (add) => async (prepare) => {
       const { nowMs } = await turn.then(() => staging.transaction);
-      // The clocks of the clients would not keep the order of their transactions.
+      // The clocks of the clients would not keep the order of their transactions. `stamp_relay` renews it at the commit.
       const messageId = this.#messageIds.nextAt(nowMs);
       const { input, options } = await prepare();
-      const announce: Staging["add"] = (write, ...rest) =>
-        add({ ...write, wakeKeys: [...write.wakeKeys, target.keys.submittingMarker] }, ...rest);
+      const announce: Staging["add"] = (write, ...rest) => {
+        const announced = { ...write, wakeKeys: [...write.wakeKeys, target.keys.submittingMarker] };
+        this.#relayIds.set(announced, messageId);
+        return add(announced, ...rest);
+      };
       const relays = type.joinTransaction(() => ({ ...staging, add: announce, messageId }));
       return await relays.submit(input, options);
     };
@@ -282,7 +287,8 @@ export class Enqueuer {
     const rows = submissions.map(([write], at): Row => {
       const what = submissions.length === 1 ? call.what : `${call.what}: tasks[${at}]`;
       const writes = base64(encodeWrites(write, what));
-      return { uniqueKey: write.uniqueKey, writes, ...idsOf({ ...call, what }, write, prefix) };
+      const { itemId, messageId } = idsOf({ ...call, what }, write, prefix);
+      return { uniqueKey: write.uniqueKey, writes, itemId, messageId: this.#relayIds.get(write) ?? messageId };
     });
     using ctx = clusterContext(this.#store, tryOnceIfZeroTimeout(options));
     // The open transaction may hold the connection of a pooler that a request waits for, so that wait needs a limit.

@@ -38,7 +38,9 @@ export function inheritPrivileges({ id: s }: Schema, earlierRoutines: readonly s
   END LOOP;`;
   };
   const isDefiner = "(SELECT prosecdef FROM pg_proc WHERE oid = target::regproc)";
-  const callers = `${onRoutines("EXECUTE", earlierRoutines)} AND (prosecdef OR NOT ${isDefiner})`;
+  // A trigger runs without this privilege.
+  const isTrigger = "(SELECT prorettype = 'trigger'::regtype FROM pg_proc WHERE oid = target::regproc)";
+  const callers = `${onRoutines("EXECUTE", earlierRoutines)} AND (prosecdef OR NOT ${isDefiner}) AND NOT ${isTrigger}`;
   const revokeDefault = `
     IF ${isDefiner} THEN EXECUTE format('REVOKE ALL ON ROUTINE %s FROM PUBLIC', target); END IF;`;
   const loops = [

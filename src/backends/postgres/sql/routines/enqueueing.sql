@@ -57,13 +57,54 @@ BEGIN
 END $$;
 
 -- Inserts nothing unless it runs in the transaction "xact". Returns whether it inserted the row.
+-- A task with a message ID is a relay, which gets its position at the commit.
 CREATE OR REPLACE FUNCTION @schema@.add_to_inbox(xact text, kind text, name text, item_id text, message_id text, writes text)
 RETURNS bool LANGUAGE plpgsql AS $$
+DECLARE
+  inserted tid;
 BEGIN
   IF pg_current_xact_id_if_assigned()::text IS DISTINCT FROM xact THEN RETURN false; END IF;
+  IF kind = 'task' AND message_id <> '' THEN
+    IF has_table_privilege($name$@schema@.relay_order$name$::regclass, 'INSERT')
+      AND has_table_privilege($name$@schema@.inbox$name$::regclass, 'SELECT')
+    THEN
+      INSERT INTO @schema@.inbox (name, item_id, message_id, writes)
+      VALUES (name, item_id, message_id, decode(writes, 'base64')) RETURNING ctid INTO inserted;
+      INSERT INTO @schema@.relay_order VALUES (inserted);
+      RETURN true;
+    END IF;
+    RAISE WARNING 'tx.submit keeps the order of calls, not of commits: grant % INSERT on %.relay_order and SELECT on the inbox',
+      current_user, $name$@schema@$name$;
+  END IF;
   INSERT INTO @schema@.inbox (kind, name, item_id, message_id, writes)
   VALUES (kind, name, nullif(item_id, ''), nullif(message_id, ''), decode(writes, 'base64'));
   RETURN true;
+END $$;
+
+-- Gives a relay a new row ID, which orders the moves, and a new time in its message ID, which orders its key's backlog.
+-- It runs at the commit, while the transaction has its locks, so the relays of two transactions that change one row follow
+-- that row. It reads only its own transaction's rows, by their addresses, which causes no serialization failure.
+CREATE OR REPLACE FUNCTION @schema@.stamp_relay() RETURNS trigger
+LANGUAGE plpgsql SECURITY DEFINER SET search_path = pg_catalog, pg_temp @pinned_plans@ SET enable_tidscan = on AS $$
+DECLARE
+  stamp bigint;
+BEGIN
+  -- A transaction that has become read-only must still commit. Its relays keep the times of their calls.
+  IF TG_RELID <> $name$@schema@.relay_order$name$::regclass OR current_setting('transaction_read_only') = 'on' THEN
+    RETURN NULL;
+  END IF;
+  IF TG_NAME = 'clear' THEN
+    DELETE FROM @schema@.relay_order WHERE ctid = NEW.ctid;
+    RETURN NULL;
+  END IF;
+  -- The stamps of one transaction rise even if the clock is set back.
+  stamp := greatest(extract(epoch FROM clock_timestamp()) * 2048000,
+    nullif(current_setting('quorate.relay_stamp', true), '')::bigint + 1);
+  PERFORM set_config('quorate.relay_stamp', stamp::text, true);
+  UPDATE @schema@.inbox SET id = DEFAULT, created = DEFAULT, message_id = NULL, writes = decode(
+    replace(encode(writes, 'escape'), message_id, overlay(message_id PLACING lpad(to_hex(stamp), 14, '0') FROM 1)), 'escape')
+  WHERE ctid = NEW.inbox_row AND message_id IS NOT NULL;
+  RETURN NULL;
 END $$;
 
 -- Returns null if an ID is free. Otherwise returns the ID of the earlier message, or '' for a task.
