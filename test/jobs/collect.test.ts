@@ -77,6 +77,34 @@ scenario("a shorter window does not let items overtake a full task", async (clie
   assert.deepEqual(await inputsOf(client, { perKey: { concurrency: 1 } }), [[1, 2], [3]]);
 });
 
+scenario("a task is due as its last submission asks", async ({ q, sleep }) => {
+  const [type, got] = [q.tasks.type("t"), []];
+  await using _worker = type.work((items) => void got.push(items));
+  await type.submit([1], collecting(10, { windowMs: 3_600_000 }));
+  await type.submit([2], collecting(10, { windowMs: 3_600_000, maxWaitMs: 5_000 }));
+  await sleep(4_000);
+  assert.deepEqual(got, []);
+  await sleep(2_000);
+  assert.deepEqual(got, [[1, 2]]);
+});
+
+scenario("a task that waits for an earlier one keeps collecting, and stays behind it", async ({ q, sleep }) => {
+  const [type, got] = [q.tasks.type("t"), []];
+  await using _worker = type.work((items) => void got.push(items));
+  await type.submit([1, 2, 3], collecting(3, { windowMs: 450_000 }));
+  await type.submit([4], collecting(3, { windowMs: 5_000 }));
+  await sleep(300_000);
+  await type.submit([5], collecting(3, { windowMs: 3_600_000 }));
+  await type.submit([6], collecting(3, { windowMs: 5_000 }));
+  await sleep(140_000);
+  assert.deepEqual(got, []);
+  await sleep(20_000);
+  assert.deepEqual(got, [
+    [1, 2, 3],
+    [4, 5, 6],
+  ]);
+});
+
 scenario(
   "each item of several clients is in one task, despite lost responses and skewed clocks",
   async (first, world) => {

@@ -17,6 +17,7 @@ import { CompletionWatcher } from "./completion-watcher.ts";
 import { DeadlineLeases } from "./deadline-leases.ts";
 import type { WhenEnded } from "./options/when-ended.ts";
 import type { StartReads, UniqueLookups } from "./unique-lookups.ts";
+import type { WaitingRelays } from "./waiting-relays.ts";
 
 /** How far the comparison of one set of options with the workers' has got (`producer-check.ts`). */
 export interface ProducerCheckState {
@@ -54,6 +55,7 @@ export class TaskTypeState {
   readonly replacements: KeyedQueue = new KeyedQueue();
   uniqueLookups: UniqueLookups | undefined;
   uniqueStartReads: StartReads | undefined;
+  waitingRelays: WaitingRelays | undefined;
   /** The option of the latest handle that has it. */
   whenEnded: WhenEnded | undefined;
   /** The read of the encryption mark that concurrent `schedules.put` calls share. */

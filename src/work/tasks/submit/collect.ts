@@ -1,11 +1,10 @@
 /**
  * Submits with `debounce.collect`: a debounced submission whose input also has the pending task's items. A write takes the
- * oldest waiting submission, and as many of the next as fit. The due times of a key never fall, so items that find a task
- * full do not overtake it.
+ * oldest waiting submission, and as many of the next as fit. A task is due as its last submission asks, but
+ * never before the previous one of its key, so items that find a task full do not overtake it.
  */
 
 import type { DebounceAttempt, Debounced } from "../../storage/debounce.ts";
-import type { StoredTask } from "../format/stage.ts";
 import { hasLabels } from "../format/task/labels.ts";
 import type { Job } from "../format/task/record.ts";
 import { fittingParts, jobIn, joinParts, type Part, partOf } from "./collected-input.ts";
@@ -23,18 +22,19 @@ async function write(
 ): Promise<Debounced | null> {
   ofKey.settled = [first];
   const pending = await readPending(first, attempt.marker);
-  const notBefore = (pending?.record.state === "open" && pending.record.dueMs) || 0;
-  const joined = pending === null ? undefined : await join(first, pending, ofKey);
+  const earlier = pending && jobIn(pending);
+  const joined = earlier === null ? undefined : await join(first, earlier, ofKey);
   const input = joined ?? (await join(first, null, ofKey)) ?? first.job.input;
-  const submission = { ...first, job: { ...first.job, input } };
-  return await writeTask(submission, attempt, joined === undefined ? null : pending, notBefore);
+  const dueMs = pending?.record.state === "open" ? pending.record.dueMs : undefined;
+  const notBefore = joined === undefined ? dueMs : earlier?.notBefore;
+  const submission = { ...first, job: { ...first.job, input, notBefore } };
+  return await writeTask(submission, attempt, joined === undefined ? null : pending, first.receipt);
 }
 
-/** Sets `ofKey.settled`, and returns their items after those of `pending`. Returns undefined if `first` can join nothing. */
-async function join(first: DebouncedSubmission, pending: StoredTask | null, ofKey: Submissions): Promise<unknown> {
+/** Sets `ofKey.settled`, and returns their items after those of `earlier`. Returns undefined if `first` can join nothing. */
+async function join(first: DebouncedSubmission, earlier: Job | null, ofKey: Submissions): Promise<unknown> {
   const { codec } = first.typeContext;
-  const earlier = pending && jobIn(pending);
-  if (pending !== null && (earlier === null || !isSameTask(earlier, first.job))) return undefined;
+  if (earlier !== null && !isSameTask(earlier, first.job)) return undefined;
   const candidates: DebouncedSubmission[] = [];
   function* partsOf(): Generator<Part | null> {
     if (earlier !== null) yield partOf(codec, earlier.input);

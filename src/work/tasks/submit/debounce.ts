@@ -22,6 +22,7 @@ import { encodeJson } from "../format/task/record.ts";
 import { readTasks } from "../store/stored-task.ts";
 import { commitKeyed, type KeyedSubmission } from "./commit.ts";
 import { dependsOn } from "./dependency-cycles.ts";
+import { type RelayOrder, readRelayOrder, retireMarkLease } from "./relay-order.ts";
 
 export type DebouncedSubmission = KeyedSubmission<"debounce"> & DebouncedCall;
 export type Submissions = KeySubmissions<DebouncedSubmission>;
@@ -42,36 +43,40 @@ export function submitDebounced(submission: DebouncedSubmission, write: Write = 
 }
 
 async function replacePending(submission: DebouncedSubmission, attempt: DebounceAttempt): Promise<Debounced | null> {
-  return await writeTask(submission, attempt, await readPending(submission, attempt.marker));
+  const ordering = readRelayOrder(submission);
+  const order = ordering instanceof Promise ? await ordering : ordering;
+  if (order.duplicateOf !== undefined) return { id: order.duplicateOf, isCollapsed: true };
+  return await writeTask(submission, attempt, await readPending(submission, attempt.marker), order);
 }
 
 /**
  * Writes the submission in the place of `pending`, or as a new task. Returns null if a comparison failed.
- * @param notBefore the earliest due time, in Unix milliseconds
+ * @param order see `relay-order.ts`; a submission that collects has only its receipt, if any
  */
 export async function writeTask(
   submission: DebouncedSubmission,
   attempt: DebounceAttempt,
   pending: StoredTask | null,
-  notBefore?: number,
+  order: RelayOrder | undefined,
 ): Promise<Debounced | null> {
-  const { typeContext, job, options, receipt, ctx } = submission;
+  const { typeContext, job, options, ctx } = submission;
   const { deadlines } = typeContext.state;
-  const { maxWaitMs } = options.debounce;
+  const { maxWaitMs, collect } = options.debounce;
   const id = pending?.id ?? job.id;
   const now = Math.ceil(typeContext.store.clock.wallClock());
   // The ID of a debounced task is generated, so it has the time of the first submission.
   const latest = maxWaitMs === undefined ? Number.POSITIVE_INFINITY : timeOfStamp(id) + maxWaitMs;
   const dueMs =
-    (maxWaitMs ?? notBefore) === undefined
+    (maxWaitMs ?? collect) === undefined
       ? undefined
-      : Math.ceil(Math.max(Math.min(now + attempt.delayMs, latest), notBefore ?? 0, now + 1));
+      : Math.ceil(Math.max(Math.min(now + attempt.delayMs, latest), job.notBefore ?? 0, now + 1));
   const delayMs = dueMs === undefined ? attempt.delayMs : dueMs - now;
   const deadline = job.queueMs === undefined ? undefined : await deadlines.deadline(delayMs + job.queueMs, ctx);
-  const { compare = [], success = [] } = receipt?.writesOf({ id, duplicate: pending !== null }) ?? {};
+  const { compare = [], success = [] } = order?.writesOf({ id, duplicate: pending !== null }) ?? {};
+  const putMarker = delayMs > attempt.delayMs ? await attempt.putMarkerFor(delayMs) : attempt.putMarker;
   const extraOps = {
     compare: [attempt.isMarkerUnchanged, ...compare],
-    success: [attempt.putMarker(encodeJson(id)), ...success],
+    success: [putMarker(encodeJson(id)), ...success],
   };
   const task = pending ?? absentTask(typeContext, id);
   const submitting = { task, deadline, dueMs, needsNoCapacity: pending !== null, extraOps };
@@ -79,7 +84,10 @@ export async function writeTask(
     const isWritten = await commitKeyed(submission, { ...job, id }, { ...options, delayMs }, submitting);
     return isWritten ? { id, isCollapsed: pending !== null } : null;
   } catch (error) {
-    if (hasCode(error, "LEASE_NOT_FOUND")) deadlines.retire();
+    if (hasCode(error, "LEASE_NOT_FOUND")) {
+      deadlines.retire();
+      retireMarkLease(submission);
+    }
     throw error;
   }
 }

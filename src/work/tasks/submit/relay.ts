@@ -7,12 +7,13 @@
 
 import { parseStoredText, storedText } from "../../../client/codec/serialize.ts";
 import { hasCode } from "../../../client/context/operation-context.ts";
+import { snooze } from "../../../client/context/snooze.ts";
 import { comparison } from "../../../client/kv/requests.ts";
 import type { Staging } from "../../../client/kv/staging.ts";
 import { period } from "../../../shared/arguments/times.ts";
 import type { Job, TaskReference } from "../format/task/record.ts";
-import { type RelayedSubmission, receiptOp, relayKeyOf, submittingTypeOf } from "../format/task/sending-task.ts";
-import { type InternalRun, type InternalType, warnOfRetries } from "../store/internal-type.ts";
+import { type RelayedSubmission, receiptOp, relayKeyFor, submittingTypeOf } from "../format/task/sending-task.ts";
+import { INTERNAL_CONCURRENCY, type InternalRun, type InternalType, warnOfRetries } from "../store/internal-type.ts";
 import type { SubmitOptions } from "../store/options/options.ts";
 import { StoredInput } from "../store/task-codec.ts";
 import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
@@ -41,6 +42,10 @@ type Submit = (input: StoredInput, options: SubmitOptions, receipt: Receipt) => 
 const CALL = "tx.submit";
 const SUBMIT_TIMEOUT_MS = 10_000;
 const REPORTED_MS = 60_000;
+/** This many relays wait for capacity in their slots. The other slots stay free for submissions that need none. */
+const MAX_WAITING = INTERNAL_CONCURRENCY / 2;
+const MIN_SNOOZE_MS = 1_000;
+const MAX_SNOOZE_MS = 30_000;
 
 /** Whether a submission in an SQL transaction needs a relay. The options need not be valid. */
 export function needsRelay(options: SubmitOptions | undefined): boolean {
@@ -53,7 +58,7 @@ export function needsRelay(options: SubmitOptions | undefined): boolean {
  */
 export async function relayOf(target: TaskTypeContext, job: Job, checked: SubmitOptions): Promise<Relay> {
   const { signal, timeoutMs, delayMs = 0, runAt, after, ...rest } = checked;
-  const { debounce, unique, queueMs } = rest;
+  const { debounce, queueMs } = rest;
   if (queueMs !== undefined)
     period(Math.max(delayMs, debounce?.windowMs ?? 0) + queueMs, CALL, "queueMs plus the delay");
   const options: SubmitOptions = {
@@ -66,7 +71,6 @@ export async function relayOf(target: TaskTypeContext, job: Job, checked: Submit
   // An open SQL transaction must not wait for another connection.
   void target.checkSecrets();
   const dueMs = delayMs > 0 && runAt === undefined ? target.store.clock.wallClock() + delayMs : undefined;
-  const key = unique === undefined ? relayKeyOf("debounce", debounce?.key ?? "") : relayKeyOf("unique", unique.key);
   return {
     input: {
       value: job.input === undefined ? "" : storedText(job.input),
@@ -74,7 +78,7 @@ export async function relayOf(target: TaskTypeContext, job: Job, checked: Submit
       ...(dueMs !== undefined && { dueMs }),
     },
     options: {
-      key,
+      key: relayKeyFor(options),
       ...(job.labels && { labels: job.labels }),
       ...(signal && { signal }),
       ...(timeoutMs !== undefined && { timeoutMs }),
@@ -83,13 +87,24 @@ export async function relayOf(target: TaskTypeContext, job: Job, checked: Submit
 }
 
 export function relayTypeOf(submit: Submit): InternalType<RelayInput> {
+  let waiting = 0;
+  const submitOrWait: Submit = async (input, { signal, ...options }, receipt) => {
+    // Without a signal and a timeout, a submission to a full type fails at once.
+    if (waiting >= MAX_WAITING) return await submit(input, options, receipt);
+    waiting++;
+    try {
+      return await submit(input, { ...options, ...(signal && { signal }), timeoutMs: SUBMIT_TIMEOUT_MS }, receipt);
+    } finally {
+      waiting--;
+    }
+  };
   return {
     kind: "submitting",
     call: CALL,
     nameOf: submittingTypeOf,
     outcomeIn: (checkpoint) => (checkpoint === "submitting" ? undefined : (checkpoint ?? undefined)),
     isValid: (input) => typeof input?.value === "string" && needsRelay(input.options),
-    perform: (input, run) => relay(submit, input, run),
+    perform: (input, run) => relay(submitOrWait, input, run),
   };
 }
 
@@ -101,22 +116,26 @@ async function relay(submit: Submit, input: RelayInput, run: InternalRun): Promi
     comparison(relays.keys.cancellation(task.id), { createRevision: 0 }),
   ];
   const receipt: Receipt = {
+    relayId: task.id,
     submittedAt: task.info().submittedAt,
     writesOf: (outcome) => ({ compare, success: [receiptOp(relays.keys, task.id, outcome)] }),
   };
   const stored = new StoredInput(input.value === "" ? undefined : parseStoredText(input.value));
   const { clock } = relays.store;
   const delay = input.dueMs !== undefined && { delayMs: Math.max(0, Math.ceil(input.dueMs - clock.wallClock())) };
-  const options = { ...input.options, ...delay, signal: task.signal, timeoutMs: SUBMIT_TIMEOUT_MS };
+  const options = { ...input.options, ...delay, signal: task.signal };
   try {
     const { id, duplicate } = await submit(stored, options, receipt);
     return { id, duplicate };
   } catch (error) {
-    const isLate = clock.wallClock() - receipt.submittedAt >= REPORTED_MS;
-    if (isLate && !task.signal.aborted && !hasCode(error, "INVALID_ARGUMENT")) {
+    const ageMs = clock.wallClock() - receipt.submittedAt;
+    if (ageMs >= REPORTED_MS && !task.signal.aborted && !hasCode(error, "INVALID_ARGUMENT")) {
       const problem = `${CALL}: a submission is retried without limit, and later ones of its key wait for it`;
       warnOfRetries(run, problem, error, relays.type);
     }
-    throw error;
+    if (!hasCode(error, "QUEUE_FULL")) throw error;
+    // Quick retries of many relays would delay the others. Spread out, they refill the slots that wait.
+    const longestMs = Math.min(MAX_SNOOZE_MS, Math.max(MIN_SNOOZE_MS, ageMs / 2));
+    return snooze(Math.ceil(longestMs * (1 - relays.store.random.uint32() / 2 ** 33)));
   }
 }

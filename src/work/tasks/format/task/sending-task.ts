@@ -63,6 +63,22 @@ export function relayKeyOf(option: "debounce" | "unique", key: string): string {
   return `${option}:${key}`;
 }
 
+/** Returns the `key` of the relay of a submission with one of these options. */
+export function relayKeyFor({
+  debounce,
+  unique,
+}: Partial<Record<"debounce" | "unique", { readonly key: string }>>): string {
+  return unique === undefined ? relayKeyOf("debounce", debounce?.key ?? "") : relayKeyOf("unique", unique.key);
+}
+
+/** The last submission of a key that has passed waiting relays. */
+export interface RelayMark {
+  /** The task that it has submitted. */
+  readonly id: string;
+  /** The revision of the last plain replacement that has done so, or 0. Absent if that is this submission. */
+  readonly replacedAt?: number;
+}
+
 /** Stores a relay's outcome as its checkpoint. */
 export function receiptOp(keys: TaskKeys, id: string, outcome: RelayedSubmission): RequestOp {
   return putOp(keys.checkpoint(id), encodeJson(outcome));
