@@ -140,9 +140,14 @@ describe("the relays of a key", { skip: missing(POSTGRES), concurrency: 3 }, () 
       await tx.submit(q.tasks.type("other"), 5, replacing("l'é/1")),
       await tx.submit(type, 6),
     ]);
-    const longest = replacing("k".repeat(512));
-    await Promise.all([replacing("l'é/1"), debouncing("d"), longest].map((options) => type.submit(0, options)));
-    assert.deepEqual((await rows()).map(({ item_id }) => item_id).toSorted(), others.map(({ id }) => id).toSorted());
+    await Promise.all([replacing("l'é/1"), debouncing("d")].map((options) => type.submit(0, options)));
+    assert.deepEqual(new Set((await rows()).map(({ item_id }) => item_id)), new Set(others.map(({ id }) => id)));
+  });
+
+  test("do not limit the length of a plain replacement's key", async (t) => {
+    const type = (await open(t)).q.tasks.define("t", () => "ran");
+    type.start();
+    assert.equal(await type.run(null, { ...replacing("k".repeat(512)), delayMs: 0, timeoutMs: 20_000 }), "ran");
   });
 
   for (const held of ["started", "finished"]) {

@@ -37,7 +37,7 @@ test(`a rolling upgrade from ${LATEST} applies each pending relay once, in order
       await tx.submit(q.tasks.type("reminder"), item, replacing),
     ];
     items.push(item);
-    return async () => void (await client.query("COMMIT").then(() => relays.push(...own)));
+    return () => client.query("COMMIT").then(() => relays.push(...own));
   };
   const submit = async (...clients) => {
     for (const q of clients) await (await begin(q))();

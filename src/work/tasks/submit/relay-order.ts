@@ -16,9 +16,9 @@ import { readKeys } from "../../../client/kv/multi-read.ts";
 import { comparison, deleteOp, putOp } from "../../../client/kv/requests.ts";
 import { patiently } from "../../../client/session/preliminary-request.ts";
 import { sharedLeases, type TtlLeases } from "../../../client/session/ttl-leases.ts";
-import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import { encodeJson } from "../format/task/record.ts";
-import { type RelayedSubmission, type RelayMark, relayKeyFor } from "../format/task/sending-task.ts";
+import { encodedRelayKey, type RelayedSubmission, type RelayMark } from "../format/task/sending-task.ts";
 import type { SubmitOptions } from "../store/options/options.ts";
 import type { Receipt, TaskTypeContext } from "../store/type-context.ts";
 import { firstKeyOp, relayKeysOf, waitingRelays } from "../store/waiting-relays.ts";
@@ -57,7 +57,7 @@ export function retireMarkLease({ typeContext }: Pick<Submission, "typeContext">
 /** A relay that commits during the call may count as earlier or as later. */
 async function orderOfReplacement({ typeContext, options, ctx }: Submission): Promise<RelayOrder> {
   const { store, type, state } = typeContext;
-  const limitKey = limitKeyOf(options);
+  const limitKey = encodedRelayKey(options);
   if (!(await (state.waitingRelays ??= waitingRelays(store, type)).read(limitKey, ctx))) return NO_RELAYS;
   const mark = relayKeysOf(type).relayMark(limitKey);
   const lease = await leasesOf(typeContext).lease(ctx);
@@ -69,7 +69,7 @@ async function orderOfReplacement({ typeContext, options, ctx }: Submission): Pr
 async function orderOfRelay(submission: Submission, receipt: Receipt): Promise<RelayOrder> {
   const { typeContext, options, ctx } = submission;
   const { store } = typeContext;
-  const [keys, limitKey] = [relayKeysOf(typeContext.type), limitKeyOf(options)];
+  const [keys, limitKey] = [relayKeysOf(typeContext.type), encodedRelayKey(options)];
   const [mark, record, backlog] = [keys.relayMark(limitKey), keys.record(receipt.relayId), keys.keyed(limitKey)];
   const reads = [mark, record, firstKeyOp(backlog)];
   const found = await patiently(store, ctx, () => readKeys(store, reads, ctx));
@@ -112,11 +112,6 @@ async function settle({ typeContext: { store }, ctx }: Submission, order: RelayO
 
 function isReplacement({ debounce, unique }: SubmitOptions): boolean {
   return debounce !== undefined || unique?.onConflict === "replace";
-}
-
-/** The key of a plain submission may be too long for a relay, so this does not validate it. */
-function limitKeyOf(options: SubmitOptions): ByteString {
-  return encodeURIComponent(relayKeyFor(options));
 }
 
 function leasesOf({ store }: TaskTypeContext): TtlLeases {

@@ -59,16 +59,16 @@ export interface RelayedSubmission {
 }
 
 /** Returns the `key` of a relay, which orders the submissions of one debounce key or unique key. */
-export function relayKeyOf(option: "debounce" | "unique", key: string): string {
-  return `${option}:${key}`;
-}
-
-/** Returns the `key` of the relay of a submission with one of these options. */
 export function relayKeyFor({
   debounce,
   unique,
 }: Partial<Record<"debounce" | "unique", { readonly key: string }>>): string {
-  return unique === undefined ? relayKeyOf("debounce", debounce?.key ?? "") : relayKeyOf("unique", unique.key);
+  return unique === undefined ? `debounce:${debounce?.key ?? ""}` : `unique:${unique.key}`;
+}
+
+/** Encodes that key as `encodeLimitKey` does. It is not validated, because a plain submission's may be too long for a relay. */
+export function encodedRelayKey(options: Parameters<typeof relayKeyFor>[0]): ByteString {
+  return encodeURIComponent(relayKeyFor(options));
 }
 
 /** The last submission of a key that has passed waiting relays. */
