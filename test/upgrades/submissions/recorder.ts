@@ -18,10 +18,11 @@ export async function loadVersion(root) {
   };
 }
 
-/** Leaves out the defaults, the numbers of leases and revisions, and the former holders and retry permits, which 0.13 lacks. */
+/** Leaves out the defaults, the numbers of leases and revisions, and the former holders, retry permits and relays' marks, which 0.13 lacks. */
 function comparable(name, value) {
   if (typeof value === "bigint" || name.endsWith("Revision")) return value > 0 || undefined;
-  if (Array.isArray(value)) return value.filter((op) => !/\/\/unique\/(former|retry)\//.test(op.request?.key ?? ""));
+  if (Array.isArray(value))
+    return value.filter((op) => !/\/\/unique\/(former|retry|passed)\//.test(op.request?.key ?? op.key));
   return value === "" || value === false ? undefined : value;
 }
 
@@ -86,6 +87,7 @@ export async function record(library, program, { isTraced = false } = {}) {
   const masked = (text) =>
     text
       .replace(/00-[\da-f]{32}-([\da-f]{16})-01/g, (_, id) => `<${names.get(id)}>`)
+      .replace(/,\\"notBefore\\":\d+/g, "") // 0.13 lacks this field of a collected task.
       .replace(/([\da-f]{12}\.\d+)\.s\w+/g, "$1") // The hash of the settings.
       .replace(/[\w+/]{200,}=*/g, (run) => `<${run.length} bytes>`)
       .replace(/(:[\da-f]{8}):[\w+/=-]{30,}/g, "$1:<ciphertext>");

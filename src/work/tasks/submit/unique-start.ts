@@ -12,9 +12,8 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { findFormerWork } from "../admin/repair/former-work.ts";
 import type { Task } from "../format/stage.ts";
 import { cancels } from "../format/task/format.ts";
-import { encodeLimitKey } from "../format/task/keys.ts";
 import type { OpenRecord, TaskReference, UniqueKey } from "../format/task/record.ts";
-import { relayKeyOf, submittingTypeOf } from "../format/task/sending-task.ts";
+import { encodedRelayKey, submittingTypeOf } from "../format/task/sending-task.ts";
 import { forgetHolders } from "../format/unique-marker.ts";
 import { HOLDERS_PER_READ } from "../store/steps/former-holders.ts";
 import { commit } from "../store/stored-task.ts";
@@ -151,7 +150,7 @@ function relayPrefixes(typeContext: TaskTypeContext, { name, isReplaceable }: Un
   const mayHaveRelays = store.databaseServer?.inbox !== undefined || state.internalHandlers.submitting !== undefined;
   if (isReplaceable !== true || !mayHaveRelays) return [];
   const { keys } = typeContext.otherType(submittingTypeOf(type));
-  const relayKey = encodeLimitKey(relayKeyOf("unique", decodeURIComponent(name)));
+  const relayKey = encodedRelayKey({ unique: { key: decodeURIComponent(name) } });
   return [keys.slots(relayKey), keys.keyed(relayKey)];
 }
 

@@ -19,6 +19,7 @@ import type { UniqueKey } from "../format/task/record.ts";
 import { decodeMarker, holdsKey, replaceOps, type UniqueMarker } from "../format/unique-marker.ts";
 import { uniqueLookups } from "../store/unique-lookups.ts";
 import { commitKeyed, type KeyedSubmission } from "./commit.ts";
+import { type RelayOrder, readRelayOrder, retireMarkLease } from "./relay-order.ts";
 import { planReplacement } from "./replace.ts";
 
 type UniqueSubmission = KeyedSubmission<"unique">;
@@ -32,7 +33,7 @@ export async function submitUnique(submission: UniqueSubmission): Promise<string
 }
 
 async function takeKey(submission: UniqueSubmission): Promise<string | null> {
-  const { typeContext, job, options, receipt, ctx } = submission;
+  const { typeContext, job, options, ctx } = submission;
   const { keys, state } = typeContext;
   const { id, queueMs, delayMs = 0 } = options;
   if (queueMs !== undefined) period(delayMs + queueMs, "tasks.submit", "queueMs plus delayMs");
@@ -50,6 +51,7 @@ async function takeKey(submission: UniqueSubmission): Promise<string | null> {
   let queueFull: unknown;
 
   const write = async (
+    order: RelayOrder,
     conditions: readonly Compare[],
     holder: UniqueMarker | null,
     fields?: Partial<UniqueKey>,
@@ -57,7 +59,7 @@ async function takeKey(submission: UniqueSubmission): Promise<string | null> {
     try {
       const deadline = queueMs === undefined ? undefined : await deadlines.deadline(delayMs + queueMs, ctx);
       const task = absentTask(typeContext, job.id, id !== undefined);
-      const { compare = [], success = [] } = receipt?.writesOf({ id: job.id, duplicate: false }) ?? {};
+      const { compare, success } = order.writesOf({ id: job.id, duplicate: false });
       const extraOps = {
         compare: [...conditions, ...compare],
         success: unique.isReplaceable ? [...replaceOps(keys, unique.name, holder, job.id), ...success] : success,
@@ -67,15 +69,20 @@ async function takeKey(submission: UniqueSubmission): Promise<string | null> {
     } catch (error) {
       // The task that has filled the queue may hold this key.
       if (hasCode(error, "QUEUE_FULL") && !ctx.isDone) queueFull = error;
-      else if (hasCode(error, "LEASE_NOT_FOUND") && queueMs !== undefined) deadlines.retire();
-      else throw error;
+      else if (hasCode(error, "LEASE_NOT_FOUND")) {
+        deadlines.retire();
+        retireMarkLease(submission);
+      } else throw error;
       return false;
     }
   };
 
   for (;;) {
+    const ordering = readRelayOrder(submission);
+    const order = ordering instanceof Promise ? await ordering : ordering;
     const found = await lookups.read({ markerKey, id }, ctx);
     if (id !== undefined && found.has(keys.record(id))) return id;
+    if (order.duplicateOf !== undefined) return order.duplicateOf;
     const marker = decodeMarker(found.get(markerKey));
     const holder = marker !== null && holdsKey(typeContext, marker, found) ? marker : null;
     if (holder !== null && unique.isReplaceable !== true) return holder.id;
@@ -89,7 +96,7 @@ async function takeKey(submission: UniqueSubmission): Promise<string | null> {
       continue;
     }
     const isMarkerUnchanged = comparison(markerKey, { modRevision: found.get(markerKey)?.modRevision ?? 0 });
-    const writing = write([isMarkerUnchanged, ...(plan?.compare ?? [])], holder, plan?.fields);
+    const writing = write(order, [isMarkerUnchanged, ...(plan?.compare ?? [])], holder, plan?.fields);
     const forget = (): boolean => writes.delete(writeName);
     if (holder === null) writes.set(writeName, writing.then(forget, forget));
     if (!(await writing)) continue;
