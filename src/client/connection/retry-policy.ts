@@ -11,7 +11,7 @@ export interface RetryOptions {
   readonly baseMs?: number;
   /** Multiplier per attempt. Default 2. */
   readonly factor?: number;
-  /** Maximum delay in ms. Default 5 minutes. */
+  /** Maximum delay in ms. Default: 5 minutes, or `baseMs` if that is longer. */
   readonly maxMs?: number;
 }
 
@@ -32,9 +32,14 @@ const POLICY = nested<RetryOptions>({
 /** Validates a retry policy. Rejects `retry: false` and `retry: 0`, which would not turn retries off. */
 export const retryPolicy: Rule = (value, call, name) => POLICY(value, call, name);
 
+/** The default of `maxMs`, which must not shorten a given `baseMs`. */
+export function defaultMaxMs(baseMs: number): number {
+  return Math.max(300_000, baseMs);
+}
+
 /** Returns the delay in ms before the next attempt, after `attempt` failed attempts. */
 export function retryDelayMs(
-  { baseMs = 1_000, factor = 2, maxMs = 300_000 }: RetryOptions,
+  { baseMs = 1_000, factor = 2, maxMs = defaultMaxMs(baseMs) }: RetryOptions,
   attempt: number,
   random: Random,
 ): number {

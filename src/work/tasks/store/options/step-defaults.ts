@@ -42,7 +42,7 @@ export interface TaskStepDefaults {
 export const DEFAULT_STEPS: TaskStepDefaults = {
   attempts: "inherit",
   recordStart: true,
-  // The default `maxMs` of a retry policy.
+  // The `maxMs` of the default retry policy.
   localBackoffMs: 300_000,
   retryWithinLimits: true,
 };
