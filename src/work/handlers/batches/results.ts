@@ -7,6 +7,7 @@ import { isError } from "../../../errors.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
 import { NonRetryableError } from "../non-retryable.ts";
 import type { BatchSettings } from "./options.ts";
+import { areSwapped } from "./swapped-results.ts";
 
 /**
  * One entry for each item of a batch, in order: a result, an `Error` that fails only that item, a promise of either, or
@@ -27,8 +28,12 @@ export interface ItemOutcome {
   readonly isThrown?: boolean;
 }
 
+const SWAPPED =
+  "the batch handler returned entries with the IDs of its inputs in another order, so each task would get another's " +
+  "result: call complete(result) on each task, or return the entries in the order of the tasks";
+
 /** Calls a batch handler, and returns an outcome for each item. Never rejects. */
-export async function outcomesOf<Item>(
+export async function outcomesOf<Item extends object>(
   items: readonly Item[],
   settings: BatchSettings & { readonly storesResults: boolean },
   handle: (items: readonly Item[]) => unknown,
@@ -53,7 +58,10 @@ export async function outcomesOf<Item>(
     const outcomes = unwrapSettled(await Promise.allSettled(returned), settings.storesResults).map(outcomeOf);
     if (outcomes.length !== count) return unmatched(`returned ${outcomes.length} entries for ${count} items`);
     const isReordered = given.length === count && given.some((item, at) => item !== items[at]);
-    return isReordered ? unmatched("reordered its items instead of a copy") : outcomes;
+    if (isReordered) return unmatched("reordered its items instead of a copy");
+    const inputs = settings.storesResults ? items.map((item) => ("input" in item ? item.input : null)) : null;
+    const results = outcomes.map(({ type, value }) => (type === "result" ? value : null));
+    return inputs !== null && areSwapped(inputs, results) ? forAll("error", new NonRetryableError(SWAPPED)) : outcomes;
   } catch (error) {
     return forAll(count === 1 || snoozeDelayOf(error) !== undefined ? "error" : "unattributed", error, true);
   }
