@@ -94,3 +94,29 @@ test("the parent reads them inside a step, and is refused outside", async () => 
   assert.deepEqual(await run(valuesOf(task.group("other"))), []);
   await assert.rejects(run(valuesOf(imports.handle("none").group("rows"))), { code: "TASK_UNKNOWN" });
 });
+
+test("large results share requests, also among small ones and one in chunks", async (t) => {
+  const resultOf = (input) => `${input}`.padEnd(input === 100 ? 2 << 20 : input % 7 === 0 ? 5 : 1_200);
+  const { run, group, store } = await finished({ size: 300, resultOf });
+  const { mock } = t.mock.method(store, "range");
+  assert.deepEqual(
+    await run(valuesOf(group)),
+    Array.from({ length: 300 }, (_, input) => resultOf(input)),
+  );
+  assert.ok(mock.callCount() < 30, `${mock.callCount()} reads`);
+});
+
+test("it warns of unfinished members, unless the group is cancelled", async (t) => {
+  const { mock } = t.mock.method(process, "emitWarning", () => undefined);
+  const warnings = () => mock.calls.map(({ arguments: [text] }) => String(text)).filter((text) => /results/.test(text));
+  const parent = async (isCancelled, task, rows) => {
+    await rows.add("page", () => itemsOf(1, 3));
+    if (isCancelled) await rows.cancel();
+    return await task.step("read", () => valuesOf(rows));
+  };
+  const { run, startParent, submit } = setUp(parent);
+  startParent();
+  assert.deepEqual([await run((await submit(true)).result()), warnings()], [[], []]);
+  assert.deepEqual(await run((await submit(false)).result()), []);
+  assert.match(warnings().join(), /results\(\) of the group "rows" skips the unfinished members.*settled\(\)/);
+});
