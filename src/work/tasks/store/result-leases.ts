@@ -24,7 +24,9 @@ import {
 const MARGIN_MS = 60_000;
 
 type Retention = Pick<TaskOptions, "keepMs" | "keepMsByState">;
-type ByState = Partial<Record<FinishedState, TtlLeases>>;
+/** `held` is a done member of a group whose parent may need its result. It lasts as long as a failed one by default. */
+export type LeaseKind = FinishedState | "held";
+type ByState = Partial<Record<LeaseKind, TtlLeases>>;
 
 interface Parts {
   readonly type: string;
@@ -53,13 +55,20 @@ export class ResultLeases {
     this.#unclaimed = undefined;
   }
 
+  /** Whether no option sets how long this handle's worker retains a done task. */
+  get isDoneDefault(): boolean {
+    const { keepMs, keepMsByState } = this.#own;
+    const defaultMs = DEFAULT_KEEP_MS.done;
+    return (keepMsByState?.done ?? keepMs) === undefined && this.#ownMs("done", defaultMs) === defaultMs;
+  }
+
   /** Like `lease`, but returns null instead of waiting for a grant. */
-  tryLease(state: FinishedState): LeaseId | null {
+  tryLease(state: LeaseKind): LeaseId | null {
     return this.#claimedLeases(state).tryLease();
   }
 
   /** For a task that this handle's worker has run. */
-  lease(state: FinishedState, ctx: OperationContext): Promise<LeaseId> {
+  lease(state: LeaseKind, ctx: OperationContext): Promise<LeaseId> {
     return this.#claimedLeases(state).lease(ctx);
   }
 
@@ -72,13 +81,14 @@ export class ResultLeases {
 
   /** See `TtlLeases.retire`. */
   retire(): void {
-    for (const state of ["done", "failed", "cancelled"] as const) {
+    for (const state of ["done", "failed", "cancelled", "held"] as const) {
       this.#claimedLeases(state).retire();
       this.#unclaimed?.leases[state]?.retire();
     }
   }
 
-  #claimedLeases(state: FinishedState): TtlLeases {
+  #claimedLeases(state: LeaseKind): TtlLeases {
+    if (state === "held") return (this.#claimed.held ??= this.#leasesFor(DEFAULT_KEEP_MS.failed));
     return (this.#claimed[state] ??= this.#leasesFor(this.#ownMs(state, DEFAULT_KEEP_MS[state])));
   }
 

@@ -70,6 +70,8 @@ export class TaskTypeState {
   readonly internalHandlers: { sending?: unknown; submitting?: unknown } = {};
   /** Whether the type has `TaskKeys.sendingMarker`. Undefined until a worker has listed the control keys. */
   hasSendingMarker: boolean | undefined;
+  /** Whether the type is known to have `TaskKeys.groupsMarker`. */
+  hasGroupsMarker = false;
   readonly #store: Store;
   readonly #type: string;
   #handlers: HandlerState | undefined;

@@ -122,7 +122,8 @@ export class TaskSettler {
   ): Promise<void> {
     if (task.isCleaningUp) return this.finish(task, { state: "cancelled" });
     const event = { type: this.#parts.typeContext.type, id, attempt, result: returned };
-    return this.#complete(task, result, effectList).then(() => this.#events.emit("completed", event));
+    const options = { effects: effectList, hasResult: returned !== undefined };
+    return this.#complete(task, result, options).then(() => this.#events.emit("completed", event));
   }
 
   async #failRun({ task, attempt, event }: Settlement, thrown: unknown): Promise<void> {
@@ -178,14 +179,15 @@ export class TaskSettler {
     const { attempt, value } = completion;
     const effects = new Effects();
     effects.restore(completion.effects);
+    const options = { effects, hasResult: value !== "null" };
     try {
-      await this.#complete(task, value, effects, attempt);
+      await this.#complete(task, value, options, attempt);
     } catch (error) {
       // A call that is not awaited checks the keys only after the commit, and those of a legacy completion were never checked.
       const refused = isRefusal(error) ? await unstorable(store, effects.all) : [];
       if (refused.length === 0) throw error;
       effects.remove(refused);
-      await this.#complete(task, value, effects, attempt);
+      await this.#complete(task, value, options, attempt);
       const problem = `task ${JSON.stringify(type)}: the SQL of ${task.delivery.value.id} has committed, so it is done without an effect`;
       for (const each of refused)
         logOf(store.clock).warn(`${problem}; ${describeKey(store, each)}`, "QUORATE_EFFECT_REFUSED");
@@ -243,14 +245,19 @@ export class TaskSettler {
     await completeCancellations(typeContext, [id], ctx);
   }
 
-  #complete(task: ClaimedTask, result: ByteString, effects: Effects, attempt = task.delivery.attempt): Promise<void> {
+  #complete(
+    task: ClaimedTask,
+    result: ByteString,
+    options: FinishOptions,
+    attempt = task.delivery.attempt,
+  ): Promise<void> {
     const { value } = task.delivery;
     if (result.length <= MAX_INLINE_BYTES && notStoredOf(result) === null) {
       const record = { state: "done", result: decodeValue(value.id, result), attempts: attempt } as const;
-      return this.finish(task, record, { effects });
+      return this.finish(task, record, options);
     }
     const record = { state: "done", result: null, attempts: attempt, apart: true } as const;
-    return this.finish(task, record, { effects, result });
+    return this.finish(task, record, { ...options, result });
   }
 
   async fail(task: ClaimedTask, reason: string, attempt: number, error: unknown): Promise<void> {

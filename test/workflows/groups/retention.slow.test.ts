@@ -1,0 +1,111 @@
+/** A done member with a result lasts while its parent can need it, and otherwise as long as any task. */
+import assert from "node:assert/strict";
+import { test } from "node:test";
+import { NonRetryableError } from "../../../src/index.ts";
+import { storedUnder } from "../store-faults.ts";
+import { itemsOf, setUp } from "./fixture.ts";
+
+const HOUR = 3_600_000;
+const DAY = 24 * HOUR;
+/** In the record, in a key of its own, and `null`. */
+const RESULTS = [1, "x".repeat(2_000), null];
+
+async function parent(input, task, rows) {
+  await rows.add("page", () => itemsOf(0, RESULTS.length));
+  await rows.settled();
+  if (input.waits) await task.receive("repaired");
+  return await task.step("read", async () => {
+    if (input.isBroken()) throw new NonRetryableError("broken");
+    return (await Array.fromAsync(rows.results())).length;
+  });
+}
+
+/** No worker runs between the calls of `work`, so that days pass quickly. */
+function scenario({ resultOf = (input) => RESULTS[input], isBroken = () => false, ...options } = {}) {
+  const tools = setUp((input, task, rows) => parent({ ...input, isBroken }, task, rows), {
+    ...options,
+    sessionTtlMs: 6 * HOUR,
+  });
+  const { world, run, row, startParent } = tools;
+  const work = async (ms = 5_000) => {
+    const workers = [row.work(resultOf), startParent(tools).worker];
+    await world.advance(ms);
+    await run(Promise.all(workers.map((worker) => worker.drain())));
+  };
+  const begin = async (input = {}) => {
+    const task = await tools.submit(input);
+    return await work().then(() => task);
+  };
+  const members = () => run(row.count({ state: "done" }));
+  const memberKeys = () => storedUnder(world, "task/row//").filter(({ key }) => key.includes("group%3A")).length;
+  return { ...tools, work, begin, members, memberKeys };
+}
+
+test("results outlast 13 days without workers, and go when the parent has ended", async () => {
+  const { world, run, work, begin, members } = scenario();
+  const task = await begin({ waits: true });
+  await world.advance(2 * DAY);
+  await work();
+  await world.advance(11 * DAY);
+  await run(task.send("repaired", true));
+  await work();
+  assert.equal(await run(task.result()), 3);
+  await work();
+  assert.equal(await members(), 0);
+});
+
+test("they expire if the parent waits for much longer", async () => {
+  const { world, begin, members } = scenario();
+  await begin({ waits: true });
+  await world.advance(18 * DAY);
+  assert.equal(await members(), 0);
+});
+
+test("a failed parent keeps them for its retry", async () => {
+  let isBroken = true;
+  const { world, run, work, begin } = scenario({ isBroken: () => isBroken });
+  const task = await begin();
+  await world.advance(3 * DAY);
+  await work();
+  isBroken = false;
+  await run(task.retry());
+  await work();
+  assert.equal(await run(task.result()), 3);
+});
+
+for (const keepMs of [10_000, undefined, 30 * DAY]) {
+  test(`the members of a finished parent with keepMs: ${keepMs} last a day, and leave no key`, async () => {
+    const { world, work, begin, members, memberKeys } = scenario({ parentOptions: { keepMs } });
+    await begin();
+    await world.advance(DAY - 60_000);
+    await work();
+    assert.equal(await members(), 3);
+    await world.advance(60_000);
+    await work();
+    assert.equal(await members(), 0);
+    await world.advance(40 * DAY);
+    await work();
+    assert.equal(memberKeys(), 0);
+  });
+}
+
+test("members that return nothing, or have their own keepMs, expire while the parent waits", async () => {
+  for (const options of [{ resultOf: () => undefined }, { rowOptions: { keepMs: DAY } }]) {
+    const { world, begin, members } = scenario(options);
+    await begin({ waits: true });
+    assert.equal(await members(), 3);
+    await world.advance(1.5 * DAY);
+    assert.equal(await members(), 0);
+  }
+});
+
+test("a task of another type with a member's ID expires as usual", async () => {
+  const { world, run, q, begin } = scenario();
+  const [{ id }] = await run(Array.fromAsync((await begin()).group("rows").list()));
+  const mail = q.tasks.define("mail", () => "sent");
+  const worker = mail.start();
+  await run(mail.submit(null, { id }).then((handle) => handle.result()));
+  await run(worker.drain());
+  await world.advance(1.5 * DAY);
+  assert.equal(await run(mail.count({ state: "done" })), 0);
+});
