@@ -39,6 +39,22 @@ describe("groups beside the latest release", { skip: missingHistory(LATEST) }, (
     assert.deepEqual(await run(task.result()), counts({ done: 10 }));
   });
 
+  test("an older parent reads the results that a current worker holds for it", async () => {
+    const parent = async (_, task, rows) => {
+      await importRows({ size: 2 }, task, rows);
+      return await task.step("read", async () => (await Array.fromAsync(rows.results())).map(({ result }) => result));
+    };
+    const { run, connectOld, startParent, submit, row } = await besideRelease(parent);
+    const results = [1, "x".repeat(2_000)];
+    row.work((input) => results[input]);
+    const old = startParent(connectOld());
+    const task = await submit();
+    assert.deepEqual(await run(task.result()), results);
+    const [{ id }] = await run(Array.fromAsync(task.group("rows").list()));
+    const statusIn = (type) => run(type.handle(id).status({ details: true }));
+    for (const type of [old.row, row]) assert.doesNotMatch(JSON.stringify(await statusIn(type)), /isHeld/);
+  });
+
   test("an older worker of the members applies both kinds of stop", async () => {
     const parent = async (cancels, _, rows) => {
       await rows.add("page", () => itemsOf(0, 3, { delayMs: 60_000 }));

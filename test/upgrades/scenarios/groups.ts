@@ -119,3 +119,32 @@ export const cancelledGroup: Scenario = {
     assert.equal(result, "orders");
   },
 };
+
+function holdingType(q, name) {
+  return q.tasks.define(name, async (_, task) => {
+    const rows = task.group("rows", q.tasks.type(`${name}-row`));
+    await rows.add("page", () => [{ input: 7 }]);
+    await rows.settled();
+    await task.receive("repaired");
+    return await task.step("read", async () => (await Array.fromAsync(rows.results()))[0].result);
+  });
+}
+
+/** Only 0.14 and later releases hold a done member for its waiting parent. */
+export const heldMember: Scenario = {
+  async write({ q, name }) {
+    const type = holdingType(q, name);
+    const parent = await type.submit(null, { id: "parent" });
+    await using _worker = type.start();
+    await using _rows = q.tasks.define(`${name}-row`, (input) => input).start();
+    const check = async () => assert.equal((await parent.status()).waitingFor?.[0]?.name, "repaired");
+    await eventually("the parent waits for its message", check, { withinMs: 10_000 });
+  },
+  async resume({ q, name, hasLeases }) {
+    if (!hasLeases) return;
+    const type = holdingType(q, name);
+    await type.handle("parent").send("repaired", true);
+    await using _worker = type.start();
+    assert.equal(await type.handle("parent").result(WAIT), 7);
+  },
+};

@@ -18,11 +18,13 @@ import { describeKey, unstorable } from "../admin/messages/key-check.ts";
 import { taskFailed } from "../format/errors.ts";
 import { valueOf } from "../format/steps/step-format.ts";
 import { Effects } from "../format/task/effects.ts";
+import { memberOf } from "../format/task/group-format.ts";
 import { notStoredOf } from "../format/task/large-value.ts";
 import { decodeValue, type FinishedRecord, MAX_INLINE_BYTES } from "../format/task/record.ts";
 import type { Postponement } from "../run/state.ts";
 import { warnEffectsAfterCompletion } from "../run/step-warnings.ts";
 import type { Attempt } from "./attempt/attempt.ts";
+import { ABORTED_WORK_MS, awaitCancelledMember } from "./attempt/cancelled-members.ts";
 import type { ClaimedTask } from "./attempt/claimed-task.ts";
 import { refusalToRead, shouldWait, warnPlainTaskFails } from "./attempt/decryption-check.ts";
 import type { FinishOptions } from "./attempt/finish.ts";
@@ -33,8 +35,6 @@ import type { WorkerEvents } from "./shared/worker-events.ts";
 import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import type { UnavailableRuns } from "./unavailable-runs.ts";
 
-/** How long the cleanup of a cancelled task waits for steps that ignore their signal. */
-const ABORTED_STEPS_MS = 30_000;
 /** How long a task waits after the store has refused its outcome: as a delayed task, or else under its claim. */
 const REFUSED_DELAY_MS = 30_000;
 const REFUSED_HOLD_MS = 2_000;
@@ -200,13 +200,18 @@ export class TaskSettler {
   /** Finishes a cancelled task, or releases it for a run of its cleanup steps. */
   async cancel(task: ClaimedTask, attempt?: Attempt<unknown>): Promise<void> {
     task.isCancelled = true;
-    if (!task.hasCleanups) return await this.finish(task, { state: "cancelled" });
     const { delivery } = task;
     const { clock } = this.#parts.typeContext.store;
     const steps = attempt?.steps;
+    const group = memberOf(delivery.value.id)?.group;
+    if (group !== undefined && attempt !== undefined && !task.isCleaningUp) {
+      const work = [attempt.handling, ...(steps?.functions.running.values() ?? [])];
+      await awaitCancelledMember(this.#parts.typeContext, group, work, delivery.signal);
+    }
+    if (!task.hasCleanups) return await this.finish(task, { state: "cancelled" });
     if (steps) {
       const running = Promise.all(steps.functions.running.values());
-      await endsWithin(clock, running, { timeoutMs: ABORTED_STEPS_MS, signal: delivery.signal });
+      await endsWithin(clock, running, { timeoutMs: ABORTED_WORK_MS, signal: delivery.signal });
       // The write of a result begins in the event-loop iteration in which its function has returned.
       await new Promise<void>((resolve) => clock.soon(resolve));
       await steps.parts.log.flush();

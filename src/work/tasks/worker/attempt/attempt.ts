@@ -88,6 +88,8 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   onRefusal: StepHost["onRefusal"];
   /** A `WeakMap` would keep every finished task until a full garbage collection. */
   batchSink: OutcomeSink | null = null;
+  /** What the handler has returned. Its promise can settle long after an abort has ended the run. */
+  handling: unknown = undefined;
   parsedInput: ParsedInput | null = null;
   readonly #parts: AttemptParts;
   readonly #handler: Handler;
@@ -401,9 +403,9 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     const handler = this.#handler as (input: unknown, context: TaskContext<State>) => unknown;
     const { callerScope } = this.#task;
     // In a batch, `handler` only joins the shared call, which has its own scope and items.
-    if (callerScope === undefined) return handler(input, this);
+    if (callerScope === undefined) return (this.handling = handler(input, this));
     const context = contextFor(this);
-    return this.#holds.run(() => handler(input, context), callerScope);
+    return (this.handling = this.#holds.run(() => handler(input, context), callerScope));
   }
 
   #closeSteps(steps: StepRunner, commits: boolean): Promise<void> {

@@ -49,6 +49,7 @@ import type { WorkerSlot } from "../shared/run-slots.ts";
 import { recordReturn } from "../shared/stalls.ts";
 import type { TaskWorkerParts } from "../shared/worker-parts.ts";
 import { readResumed } from "./cached-claim.ts";
+import { awaitRunningMembers } from "./cancelled-members.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
@@ -251,6 +252,7 @@ export class ClaimedTask {
   async #cancelChildren(): Promise<void> {
     using ctx = new OperationContext(this.#typeContext.store.clock, { signal: this.delivery.signal });
     await cancelChildrenIn(this.#typeContext, this.#stepLog.data, ctx);
+    await awaitRunningMembers(this.#typeContext, this.#stepLog.data, () => this.#parts.consumer.closing, ctx);
   }
 
   get onShutdown(): Facts["onShutdown"] {
