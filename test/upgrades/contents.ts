@@ -11,7 +11,7 @@ import { encryption } from "./scenarios/encryption.ts";
 import { failedCleanups } from "./scenarios/failed-cleanups.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
 import { endedHolders, formerHolders } from "./scenarios/former-holders.ts";
-import { cancelledGroup, groups, unfinishedAdd } from "./scenarios/groups.ts";
+import { cancelledGroup, groups, heldMember, unfinishedAdd } from "./scenarios/groups.ts";
 import { keptCheckpoints } from "./scenarios/kept-checkpoints.ts";
 import { keptSteps } from "./scenarios/kept-steps.ts";
 import { kvParticipants } from "./scenarios/kv-participant.ts";
@@ -84,6 +84,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   groups,
   "unfinished-add": unfinishedAdd,
   "cancelled-group": cancelledGroup,
+  "held-member": heldMember,
   "sending-tasks": sendingTasks,
   "unreceived-message": unreceivedMessage,
   "paused-holder": pausedHolder,

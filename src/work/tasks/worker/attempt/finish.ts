@@ -10,15 +10,20 @@ import type { Change, Finishing } from "../../format/events.ts";
 import { delaySendersOp } from "../../format/steps/step-archive.ts";
 import { pendingIn } from "../../format/steps/step-format.ts";
 import { cancels, decodeRecord } from "../../format/task/format.ts";
+import { memberOf } from "../../format/task/group-format.ts";
 import type { FinishedRecord, History, Job } from "../../format/task/record.ts";
 import type { StepLog } from "../../run/log/step-log.ts";
+import type { LeaseKind } from "../../store/result-leases.ts";
 import { readSuccessor, type Successor } from "../../store/steps/former-holders.ts";
 import { warnUnreceived } from "../../store/steps/unreceived.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { failDeliveries } from "./failed-deliveries.ts";
 
 /** Additional writes that are committed with a task's final record. */
-export type FinishOptions = Pick<Finishing, "effects" | "result">;
+export interface FinishOptions extends Pick<Finishing, "effects" | "result"> {
+  /** Whether the handler has returned a value. */
+  readonly hasResult?: boolean;
+}
 
 interface FinishingTask {
   readonly typeContext: TaskTypeContext;
@@ -40,6 +45,9 @@ export async function finishTask(
   const { typeContext, delivery, log } = task;
   const { keys, resultLeases } = typeContext;
   if (record.state === "cancelled" && log !== null) await cancelChildren(task, log);
+  const mayHold = options.hasResult === true && memberOf(delivery.value.id) !== undefined && resultLeases.isDoneDefault;
+  const kind = mayHold && (typeContext.state.hasGroupsMarker || (await readGroupsMarker(task))) ? "held" : record.state;
+  if (kind === "held") task = { ...task, history: { ...task.history, isHeld: true } };
   const localRun = typeContext.state.completions.localRuns.beginFinish(delivery.value.id);
   let { parent } = delivery.value;
   let request =
@@ -48,7 +56,7 @@ export async function finishTask(
   let failedMessages: Set<number> | undefined;
   for (let hasLostLease = false; ;) {
     try {
-      const lease = resultLeases.tryLease(record.state) ?? (await grantLease(task, record));
+      const lease = resultLeases.tryLease(kind) ?? (await grantLease(task, kind));
       const isFailed = record.state === "failed";
       const archiving = { isFailed, lease, mayHaveNotices: task.hasNotices, isDone: record.state === "done" };
       const archive = log === null ? null : await log.archive(archiving);
@@ -138,9 +146,15 @@ async function successorOf(task: FinishingTask): Promise<Successor | undefined> 
   return await readSuccessor(task.typeContext, { messageId, unique: value.unique }, ctx);
 }
 
-async function grantLease(task: FinishingTask, { state }: FinishedRecord): Promise<LeaseId> {
+/** An application may reuse a member's ID in a type without groups, whose workers would never delete a held task. */
+async function readGroupsMarker({ typeContext: { keys, state }, delivery }: FinishingTask): Promise<boolean> {
+  if ((await delivery.claim.read(rangeRequest(keys.groupsMarker))).length > 0) state.hasGroupsMarker = true;
+  return state.hasGroupsMarker;
+}
+
+async function grantLease(task: FinishingTask, kind: LeaseKind): Promise<LeaseId> {
   using ctx = contextOf(task);
-  return await task.typeContext.resultLeases.lease(state, ctx);
+  return await task.typeContext.resultLeases.lease(kind, ctx);
 }
 
 function contextOf({ typeContext, delivery }: FinishingTask): OperationContext {
