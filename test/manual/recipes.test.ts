@@ -1,4 +1,4 @@
-/** Keeps the recipes short, and each over a program that snippets.slow.test.ts runs. */
+/** Keeps the recipes short, and each over a program that snippets.slow.test.ts runs, or a test of its own. */
 import assert from "node:assert/strict";
 import { basename } from "node:path";
 import { test } from "node:test";
@@ -18,8 +18,12 @@ test("the README leads to the recipes, whose index lists each", () => {
 for (const page of recipes) {
   test(`${page} has a whole program with its output, and under ${MAX_WORDS} words of prose`, () => {
     const [{ before, after, notRun, output }] = codeOn(page);
-    assert.equal(before + after + notRun, "", "a reader must be able to run the program as it is shown");
-    assert.notEqual(output, null);
+    assert.equal(before + after, "", "a reader must be able to run the program as it is shown");
+    if (notRun === "") assert.notEqual(output, null);
+    else {
+      assert.ok(read(/test\/\S+/.exec(notRun)[0]).includes(`RecipeProject("${page}"`), "no test runs the program");
+      assert.ok(codeOn(page).some((code) => code.output !== null));
+    }
     const words = read(page)
       .replace(/```[^]*?```/g, "")
       .match(/\S*\w\S*/g);
