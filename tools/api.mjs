@@ -38,6 +38,7 @@ const INTERNAL_TYPES = [
   "ExactlyOnceWriter",
   "OperationContext",
   "TaskContext",
+  "TaskAccessors",
   "AsJson",
   "RelayedOptions",
   "DirectOptions",

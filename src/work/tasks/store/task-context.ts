@@ -17,23 +17,30 @@ export interface TaskGuard {
   delete(key: string): Promise<void>;
 }
 
+/**
+ * A context inherits these, so `{ ...task }` would lose them in silence. As accessors of a class, they are missing from the
+ * copy's type too. Wrap a context with `Object.create(task)` or a `Proxy`.
+ */
+declare abstract class TaskAccessors<State> {
+  /**
+   * Aborted when the task is cancelled, times out, is suspended, handed back or lost. Pass it to the calls you make. If the
+   * worker caches a suspended run, that is aborted when it is evicted, within a minute.
+   */
+  get signal(): AbortSignal;
+  /**
+   * The latest checkpoint of this or an earlier attempt, or null if there is none.
+   * @throws QuorateError `RESULT_NOT_STORED` if an earlier attempt's checkpoint could not be stored
+   */
+  get state(): State | null;
+}
+
 /** The members that `RunningTask`, `TaskInBatch` and `IsolatedTask` share. */
-export interface TaskContext<State = unknown> {
+export interface TaskContext<State = unknown> extends TaskAccessors<State> {
   readonly id: string;
   /** Attempt number, starting at 1. */
   readonly attempt: number;
   /** Fencing token, greater than that of every previous holder of the task. It can change during a wait. */
   readonly fence: bigint;
-  /**
-   * Aborted when the task is cancelled, times out, is suspended, handed back or lost. Pass it to the calls you make. If the
-   * worker caches a suspended run, that is aborted when it is evicted, within a minute.
-   */
-  readonly signal: AbortSignal;
-  /**
-   * The latest checkpoint of this or an earlier attempt, or null if there is none.
-   * @throws QuorateError `RESULT_NOT_STORED` if an earlier attempt's checkpoint could not be stored
-   */
-  readonly state: State | null;
   /**
    * Returns the outcomes of the tasks listed in `after`, in the same order. A task that has since expired, was removed
    * or is being retried has the state `unknown`.
