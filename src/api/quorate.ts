@@ -72,6 +72,7 @@ import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { type QueueServices, queueServices } from "../work/queue/queue-state.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { warnBeforeQuota } from "../work/storage/quota-check.ts";
+import { hooksOption, setHooks, type TaskHooks } from "../work/tasks/run/hooks.ts";
 import { Tasks } from "../work/tasks/tasks.ts";
 import { TOPIC, Topic, type TopicOptions } from "../work/topics/topic.ts";
 import { type TopicServices, topicServices } from "../work/topics/topic-state.ts";
@@ -96,6 +97,8 @@ export interface QuorateOptions {
    * @example `{ Decimal: { class: Decimal, fromJSON: (json) => new Decimal(json) } }`
    */
   readonly classes?: Classes;
+  /** Functions around each run of a task's handler, and each execution of a step. */
+  readonly hooks?: TaskHooks;
   /** Settings for coordinating and recovering distributed transactions. */
   readonly transactions?: TransactionsOptions;
   /** Receives the client's warnings and final failures as structured fields: a pino or winston logger, or `console`. */
@@ -107,6 +110,7 @@ export const QUORATE: Spec<QuorateOptions> = {
   defaultTimeoutMs: is.positiveLimit,
   outageTimeoutMs: is.positiveLimit,
   classes: classesOption,
+  hooks: hooksOption,
   transactions: nested(TRANSACTIONS),
   logger: ignoringFalsy(is.logger),
 };
@@ -165,6 +169,7 @@ export class Quorate implements AsyncDisposable {
     const { sessionTtlMs, defaultTimeoutMs, outageTimeoutMs, transactions, logger } = options;
     this.store = store;
     registryOf(store).add(options.classes);
+    setHooks(store, options.hooks);
     setDefaultTimeout(store, defaultTimeoutMs, outageTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
     this.kv = Kv.on(store);

@@ -16,6 +16,7 @@ import type { StandardSchema } from "../client/kv/standard-schema.ts";
 import type { Logger } from "../environment.ts";
 import type { Classes } from "../shared/arguments/classes.ts";
 import type { BatchOptions } from "../work/handlers/batches/options.ts";
+import type { TaskHooks } from "../work/tasks/run/hooks.ts";
 import type { RunningTask } from "../work/tasks/run/workflow-context.ts";
 import type { ListedErrors } from "../work/tasks/store/options/error-catalog.ts";
 import type { TaskOptions } from "../work/tasks/tasks.ts";
@@ -38,6 +39,8 @@ export interface WorkerProcessOptions {
   readonly logger?: Logger;
   /** The client option `classes`. */
   readonly classes?: Classes;
+  /** The client option `hooks`, which `quorate task replay` also uses. */
+  readonly hooks?: TaskHooks;
   /** Runs after the drain, when the client has closed. It also runs after a fatal error or an interrupted start. */
   readonly shutdown?: () => unknown;
   /** How long `shutdown` may take, in ms; default 10,000. */

@@ -14,3 +14,4 @@ export {
   tasksWithSteps,
 } from "./operations/hosting/replay.ts";
 export { type Caller, WrappedRun } from "./operations/hosting/wrapped-run.ts";
+export { hooksOption, setHooks } from "./tasks/run/hooks.ts";

@@ -85,7 +85,11 @@ export class DeployCheck {
     process.env["QUORATE_REPLAY"] = "1";
     const { module, options } = await loadWorkerModule(this.#file);
     const candidates = await find(
-      await this.#define(module, new Quorate(store, { classes: options.classes ?? {} }), store),
+      await this.#define(
+        module,
+        new Quorate(store, { classes: options.classes ?? {}, hooks: options.hooks ?? {} }),
+        store,
+      ),
     );
     guard.startWatchdog(this.#flags.timeout);
     const remaining = candidates.values();

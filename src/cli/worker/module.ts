@@ -6,7 +6,7 @@ import type { TaskWorker } from "../../core.ts";
 import { checkOptions, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import { classesOption } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { type DefinedType, defineType, type SharedLimit } from "../../work/hosting.ts";
+import { type DefinedType, defineType, hooksOption, type SharedLimit } from "../../work/hosting.ts";
 import { jsonText } from "../commands/work-arguments.ts";
 import { usageError } from "../failure.ts";
 import { exportsOf } from "../user-module.ts";
@@ -20,6 +20,7 @@ const OPTIONS_EXPORT = "quorateWorker";
 const OPTIONS: Spec<WorkerProcessOptions> = {
   logger: is.logger,
   classes: classesOption,
+  hooks: hooksOption,
   shutdown: is.callback,
   shutdownTimeoutMs: is.timeout,
   api: is.secret(is.objectWith("", "types"), "an object { types, authorize }"),

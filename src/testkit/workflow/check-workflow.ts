@@ -5,6 +5,7 @@ import { checkOptions, type Spec, STRICT } from "../../shared/arguments/check.ts
 import { classesOption } from "../../shared/arguments/classes.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { TaskMessages } from "../../work/tasks/format/task/message-types.ts";
+import { hooksOption } from "../../work/tasks/run/hooks.ts";
 import { testCluster } from "../test-cluster.ts";
 import { VirtualDate } from "../virtual-date.ts";
 import { checkDeploys } from "./deploys.ts";
@@ -20,6 +21,7 @@ const CHECK: Spec<WorkflowCheckOptions<unknown, unknown>> = {
   input: is.anything,
   drive: is.callback,
   classes: classesOption,
+  hooks: hooksOption,
   beforeRun: is.callback,
   maxSteps: is.integer(1, 10_000),
   timeoutMs: is.positiveDuration,
@@ -56,8 +58,8 @@ export async function checkWorkflow<In, Out, Messages extends TaskMessages = Tas
   is.callback(define, "checkWorkflow", "define");
   options = checkOptions("checkWorkflow", options, CHECK);
   const { input, drive = () => undefined, beforeRun = () => undefined, maxSteps = 200, timeoutMs = 60_000 } = options;
-  const { deploy, strict = true, virtualDate = true, classes = {} } = options;
-  const settings = { define, deploy: deploy ?? define, input, drive, maxSteps, timeoutMs, classes };
+  const { deploy, strict = true, virtualDate = true, classes = {}, hooks = {} } = options;
+  const settings = { define, deploy: deploy ?? define, input, drive, maxSteps, timeoutMs, classes, hooks };
   const startDate = new Date();
   const run = async (plan: Plan): Promise<Run<Out>> => {
     await beforeRun();

@@ -9,6 +9,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { clientClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import type { TaskHandle } from "../../work/tasks/handle.ts";
+import { hooksOption, type TaskHooks } from "../../work/tasks/run/hooks.ts";
 import { TaskDefinition } from "../../work/tasks/tasks.ts";
 import { exportTask } from "../../work/tasks/worker/replay/export-history.ts";
 import { checkHistory, type TaskHistory } from "../../work/tasks/worker/replay/history-format.ts";
@@ -25,11 +26,14 @@ export interface WorkflowReplayOptions {
   readonly timeoutMs?: number;
   /** The client option `classes`. */
   readonly classes?: Classes;
+  /** The client option `hooks`. The outcome of its `run` hook is always `interrupted`. */
+  readonly hooks?: TaskHooks;
 }
 
 const REPLAY: Spec<WorkflowReplayOptions> = {
   timeoutMs: is.positiveDuration,
   classes: classesOption,
+  hooks: hooksOption,
   [STRICT]: true,
 };
 
@@ -63,9 +67,13 @@ export async function replayWorkflow(
 ): Promise<ReplayReport> {
   is.callback(define, "replayWorkflow", "define");
   const { type } = checkHistory(history, "replayWorkflow: history");
-  const { timeoutMs = DEFAULT_REPLAY_TIMEOUT_MS, classes = {} } = checkOptions("replayWorkflow", options, REPLAY);
+  const {
+    timeoutMs = DEFAULT_REPLAY_TIMEOUT_MS,
+    classes = {},
+    hooks = {},
+  } = checkOptions("replayWorkflow", options, REPLAY);
   const store = new ReadOnlyStore({ clock: clientClock(), random: nodeRandom() }, null);
-  await using q = new Quorate(store, { classes });
+  await using q = new Quorate(store, { classes, hooks });
   const defined: unknown = await Promise.resolve(define(q, () => undefined));
   const workflow = [defined]
     .flat()

@@ -3,6 +3,7 @@ import type { Stored } from "../../client/codec/stored.ts";
 import type { Classes } from "../../shared/arguments/classes.ts";
 import type { TaskMessages } from "../../work/tasks/format/task/message-types.ts";
 import type { TaskHandle } from "../../work/tasks/handle.ts";
+import type { TaskHooks } from "../../work/tasks/run/hooks.ts";
 
 /**
  * Defines the workflow and its children with `q.tasks.define()`, without starting them, and returns the workflow. It is
@@ -21,6 +22,8 @@ export interface WorkflowCheckOptions<In, Out, Messages extends TaskMessages = T
   readonly drive?: (handle: TaskHandle<Out, In, Messages>, sleep: (ms: number) => Promise<void>) => unknown;
   /** The option `classes` of every client. */
   readonly classes?: Classes;
+  /** The option `hooks` of every client. A crash ends their calls as `interrupted`, so that they release what they hold. */
+  readonly hooks?: TaskHooks;
   /** Called before each run. Reset your fake services here. */
   readonly beforeRun?: () => unknown;
   /** The most steps and tasks in one run. Default: 200. */

@@ -8,6 +8,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import type { TaskDetails } from "../../work/tasks/admin/listing/status.ts";
 import { isAmbiguity } from "../../work/tasks/format/ambiguity.ts";
+import { setHooks } from "../../work/tasks/run/hooks.ts";
 import { childTypeOf } from "../../work/tasks/run/steps/children.ts";
 import type { RunningTaskHandler } from "../../work/tasks/run/workflow-context.ts";
 import type { TaskType } from "../../work/tasks/task-type.ts";
@@ -18,6 +19,7 @@ import type { VirtualDate } from "../virtual-date.ts";
 import { retryRefusalOf, watchOwners } from "./ambiguities.ts";
 import { OutsideSubmissions } from "./submissions.ts";
 import type { Plan, Trace } from "./trace.ts";
+import { tracedHooks } from "./traced-hooks.ts";
 import type { DefineWorkflow, WorkflowCheckOptions, WorkflowOutcome } from "./types.ts";
 import { differs, type Unfinished } from "./verdicts.ts";
 
@@ -63,7 +65,7 @@ export type Runner = (plan: Plan) => Promise<Run>;
 
 export interface RunSettings<In, Out>
   extends Required<
-    Pick<WorkflowCheckOptions<In, Out>, "input" | "drive" | "maxSteps" | "timeoutMs" | "deploy" | "classes">
+    Pick<WorkflowCheckOptions<In, Out>, "input" | "drive" | "maxSteps" | "timeoutMs" | "deploy" | "classes" | "hooks">
   > {
   readonly define: DefineWorkflow<In, Out>;
 }
@@ -207,6 +209,7 @@ export class WorkflowRun<In, Out> {
     if (date !== null) q.store.clock.runHandler = (run) => date.run(run);
     this.#clients.push(q);
     this.#jump(0);
+    const killed = Promise.withResolvers<void>();
     const worker = {
       isDead: false,
       isNext,
@@ -214,8 +217,10 @@ export class WorkflowRun<In, Out> {
       kill: (): void => {
         worker.isDead = true;
         this.#cluster.program(q).kill();
+        killed.resolve();
       },
     };
+    setHooks(q.store, tracedHooks(this.#settings.hooks, this.#trace, worker, killed.promise));
     const types: TaskDefinition<unknown, unknown>[] = [];
     const define = q.tasks.define.bind(q.tasks);
     const typeOf = q.tasks.type.bind(q.tasks) as (...args: unknown[]) => TaskType<unknown, unknown>;

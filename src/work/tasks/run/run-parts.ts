@@ -12,6 +12,7 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 import type { RunEvent } from "./advance.ts";
 import type { TaskStepFailed } from "./failure-event.ts";
 import type { StepPromise } from "./guesses/step-promise.ts";
+import type { TaskHooks } from "./hooks.ts";
 import type { Completions } from "./log/completions.ts";
 import type { StepLog } from "./log/step-log.ts";
 import type { Settling } from "./log/waits.ts";
@@ -45,6 +46,7 @@ export interface RetryLimits {
 /** What the steps need of their attempt. */
 export interface StepHost {
   readonly runState: RunState;
+  readonly hooks: TaskHooks | undefined;
   readonly signal: AbortSignal;
   readonly effectList: Effects;
   readonly runMs: number;

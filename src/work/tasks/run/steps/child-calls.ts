@@ -155,7 +155,7 @@ function handleOf(
     };
     const cancels = method === "cancel" ? child.id : undefined;
     const start: Actions["start"] = (step, call) =>
-      runAttempts(runner, { ...step, cancels }, call, { run, attempts: 1 });
+      runAttempts(runner, { ...step, cancels }, call, { run, attempts: 1, isInternal: true });
     return runner.call("step", name, { check: () => undefined, start, ...hooks }, method) as Promise<void>;
   };
   return {

@@ -209,7 +209,7 @@ export class GroupCalls {
         stopping.catch((error: unknown) => runner.isClosed || runner.onError(error));
         return stopping;
       };
-      await runAttempts(runner, step, call, { run, attempts: 1 });
+      await runAttempts(runner, step, call, { run, attempts: 1, isInternal: true });
     };
     return runner.call("step", named.name, { caller: "group.cancel", check: () => undefined, start }, "cancel group");
   }

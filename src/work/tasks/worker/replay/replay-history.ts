@@ -3,15 +3,16 @@
  *
  * The replay stops as soon as the handler has called the last stored step, and withholds that step's result: the code
  * after it may be work outside steps that must not run twice. The handler's calls then stay pending, and its signal is not
- * aborted, so it does not clean up after the real task either.
+ * aborted, so it does not clean up after the real task either. Only a `run` hook is told that the run has ended.
  */
 
 import { ioFirstClock } from "../../../../client/connection/io-first-clock.ts";
 import { reasonOf } from "../../../../client/context/error-message.ts";
 import { snoozeDelayOf } from "../../../../client/context/snooze.ts";
 import type { Clock, Scheduled } from "../../../../environment.ts";
-import { isError } from "../../../../errors.ts";
+import { GrpcStatus, isError, QuorateError } from "../../../../errors.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
+import { endsWithin } from "../../../handlers/shutdown.ts";
 import { decodeCleanups } from "../../format/steps/cleanup-marker.ts";
 import {
   idempotencyKey,
@@ -103,7 +104,15 @@ class ReplayRun implements DryRun {
     await (this.#attempt?.steps ? this.#attempt.report({ type: "discard" }) : undefined);
     this.#hangTimer?.cancel();
     this.#blockTimer?.cancel();
+    await this.#endHook();
     return findings;
+  }
+
+  /** Nothing of a dry run stands, so a hook's transaction must roll back. */
+  async #endHook(): Promise<void> {
+    const reason = new QuorateError("ABORTED", GrpcStatus.cancelled, "the replay has ended");
+    const ending = this.#attempt?.hookCall?.end("interrupted", reason);
+    if (ending !== undefined) await endsWithin(this.#clock, ending, { timeoutMs: this.#settings.timeoutMs });
   }
 
   /** Returns the output of the schema that a worker would try next; see `parsed-input.ts`. */

@@ -7,6 +7,7 @@ import type { StepData } from "../../format/steps/step-format.ts";
 import { withInputTypes } from "../../format/task/format.ts";
 import type { Job } from "../../format/task/record.ts";
 import { OverrideView } from "../../limits/override-view.ts";
+import { hooksOf, type TaskHooks } from "../../run/hooks.ts";
 import type { DryRun, StepRunnerParts } from "../../run/run-parts.ts";
 import { decodeOutcome, type StoredOutcome } from "../../store/dependencies.ts";
 import type { AnyTaskOptions } from "../../store/options/options.ts";
@@ -31,6 +32,7 @@ export class ReplayedTask extends ClaimedTask {
   readonly #worker: TaskWorkerParts;
   readonly #history: TaskHistory;
   readonly #dryRun: DryRun;
+  readonly #hooks: TaskHooks | undefined;
 
   constructor(workflow: Workflow, history: TaskHistory, data: StepData, dryRun: DryRun) {
     const worker = workerOf(workflow);
@@ -38,6 +40,7 @@ export class ReplayedTask extends ClaimedTask {
     this.#worker = worker;
     this.#history = history;
     this.#dryRun = dryRun;
+    this.#hooks = hooksOf(workflow.typeContext.store);
     this.callerScope = { isActive: true };
     const { log } = this.stepParts();
     for (const [path, value] of data) log.data.set(path, value);
@@ -56,7 +59,8 @@ export class ReplayedTask extends ClaimedTask {
     const outcomes = JSON.parse(this.#history.dependencies) as readonly StoredOutcome[];
     const dependencies: AttemptParts["dependencies"] = (_, onLostRead) =>
       Promise.all(outcomes.map((each) => decodeOutcome(worker.typeContext, each, onLostRead)));
-    return new Attempt({ worker, dependencies, isOutOfTime: () => false }, this, handler, checkpoint, () => 0);
+    const parts = { worker, dependencies, isOutOfTime: () => false, hooks: this.#hooks };
+    return new Attempt(parts, this, handler, checkpoint, () => 0);
   }
 }
 
