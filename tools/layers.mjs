@@ -147,6 +147,7 @@ export const EXCEPTIONS = {
   "src/work/tasks/run/errors/error-reviver.ts": ["Date"], // the same
   "src/work/tasks/run/parsed-input.ts": ["Date"], // copies dates; the current time is never read
   "src/client/context/guesses/async-scope.ts": ["globalThis"], // looks for AsyncLocalStorage, which performs no I/O
+  "src/client/context/async-context.ts": ["globalThis"], // looks for AsyncResource, which performs no I/O
   "src/client/context/expected-rejections.ts": ["globalThis"], // filters unhandled rejections; no result depends on it
   "src/shared/wire/byte-string.ts": ["globalThis"], // looks for a faster byte conversion with the same result as its own
 };

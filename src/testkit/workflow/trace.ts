@@ -81,7 +81,7 @@ export class Trace implements Disposable {
   readonly replays: Replays;
   readonly executions: Map<string, Execution[]> = new Map();
   readonly repeated: RepeatedEffect[] = [];
-  /** The workers of the step functions that are running. */
+  /** The workers of the step functions and hooks that are running. */
   readonly running: TracedWorker[] = [];
   /** Describes the first side effect that was repeated with another key. */
   changedEffect: string | null = null;

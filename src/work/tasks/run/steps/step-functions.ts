@@ -20,6 +20,7 @@ import type { RunningStep } from "../workflow-context.ts";
 import type { OutputKind } from "./outputs.ts";
 import { pipe } from "./pipe.ts";
 import { StepEffects } from "./step-effects.ts";
+import { StepHook } from "./step-hook.ts";
 import type { StepResults } from "./step-results.ts";
 
 export interface StepFunction {
@@ -28,6 +29,8 @@ export interface StepFunction {
   readonly resetsAttempts?: boolean | undefined;
   /** A cleanup step runs after the task's signal was aborted. */
   readonly isCleanup?: boolean;
+  /** The function is the library's own, so no hook encloses it. */
+  readonly isInternal?: boolean;
   /** Finishes the step, if that takes more than storing what `run` has returned. */
   readonly onReturned?: (step: Step, effects: Step["effects"]) => Promise<void>;
 }
@@ -55,6 +58,7 @@ export class StepFunctions {
   readonly #started = new Map<Promise<unknown>, StepPromise<unknown>>();
   /** Those of the running steps that do not use the task's signal. */
   readonly #controllers = new Set<AbortController>();
+  readonly #stepHooks = new Set<StepHook>();
   #executions = 0;
 
   constructor(
@@ -141,8 +145,9 @@ export class StepFunctions {
       [CLASSES]: typeContext.codec.classes,
       [ON_NOT_READY]: (error: unknown) => (refusal = error),
     };
+    const stepHook = this.#hookFor(step, given);
     try {
-      const call = (): unknown => this.#call(step, scope, given, hooks);
+      const call = (): unknown => this.#call(step, scope, given, hooks, stepHook);
       const result = await (tracer?.run(step, call) ?? call());
       if (snoozeDelayOf(result) !== undefined) throw result;
       if (completions.has(step)) notCommitted = completions.onReturn(step);
@@ -151,6 +156,12 @@ export class StepFunctions {
       outcome = { thrown };
     }
     if (refusal !== undefined && notCommitted === null) outcome = { thrown: refusal };
+    if (stepHook !== null) {
+      // The transaction of a `tx.complete()` may be the hook's, which commits only now.
+      const failure = await stepHook.end("thrown" in outcome && notCommitted === null ? outcome : null);
+      this.#stepHooks.delete(stepHook);
+      if (failure !== null) [outcome, notCommitted] = [failure, null];
+    }
     const elapsedMs = clock.now() - startedAt;
     this.longestMs = Math.max(this.longestMs, elapsedMs);
     stepDurations.record?.(typeContext.type, step.name, elapsedMs);
@@ -178,11 +189,20 @@ export class StepFunctions {
     return { fields: { state: "done", value, effects }, consumed: [] };
   }
 
+  #hookFor(step: Step, { isCleanup = false, isInternal }: StepFunction): StepHook | null {
+    const hook = this.#host.hooks?.step;
+    if (hook === undefined || isInternal === true) return null;
+    const stepHook = new StepHook(hook, this.#parts, this.#host, step, isCleanup);
+    this.#stepHooks.add(stepHook);
+    return stepHook;
+  }
+
   #call(
     step: Step,
     scope: StepScope,
     { run, timeoutMs = Number.POSITIVE_INFINITY, isCleanup }: StepFunction,
     hooks: Completable,
+    stepHook: StepHook | null,
   ): unknown {
     const hasTimeout = timeoutMs !== Number.POSITIVE_INFINITY;
     const controller = hasTimeout || isCleanup === true ? new AbortController() : null;
@@ -202,7 +222,9 @@ export class StepFunctions {
     };
     asContext(context);
     const { clock } = this.#parts.typeContext.store;
-    const call = (): unknown => inHandlerTime(clock, () => runAsStep(this.#handler, scope, () => run(context)));
+    const work = (): unknown => run(context);
+    const hooked = stepHook === null ? work : (): unknown => stepHook.enter(work);
+    const call = (): unknown => inHandlerTime(clock, () => runAsStep(this.#handler, scope, hooked));
     if (controller === null) return call();
     const { promise, resolve, reject } = Promise.withResolvers<unknown>();
     const onTimeout = (): void => {
@@ -227,9 +249,10 @@ export class StepFunctions {
     });
   }
 
-  /** Aborts the signals that are not the task's. */
+  /** Aborts the signals that are not the task's, and the hooks of the running steps. */
   abort(reason: QuorateError): void {
     for (const controller of this.#controllers) controller.abort(reason);
+    for (const stepHook of this.#stepHooks) stepHook.abort(reason);
   }
 
   track({ kind }: Step, promise: StepPromise<unknown>, work: Promise<unknown>): void {

@@ -31,6 +31,8 @@ import { checkSize, type Job, type Suspension } from "../../format/task/record.t
 import type { TaskInfo } from "../../format/task/task-info.ts";
 import { advance, type Command, type RunEvent } from "../../run/advance.ts";
 import type { StepPromise } from "../../run/guesses/step-promise.ts";
+import { HookCall } from "../../run/hook-call.ts";
+import type { HookedRun, TaskHooks } from "../../run/hooks.ts";
 import type { CompletingTransaction, StagedCompletion } from "../../run/log/completions.ts";
 import { type ParsedInput, parseOnce } from "../../run/parsed-input.ts";
 import type { StepHost } from "../../run/run-parts.ts";
@@ -73,6 +75,7 @@ export interface AttemptParts extends Pick<StepHost, "isOutOfTime"> {
   readonly cache?: RunCache<Attempt<unknown>>;
   /** Whether the worker is draining, paused or in an outage, and so keeps no waiting run. */
   readonly isHeldUp?: () => boolean;
+  readonly hooks: TaskHooks | undefined;
 }
 
 const USE: RunEvent = { type: "use" };
@@ -91,6 +94,8 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   /** What the handler has returned. Its promise can settle long after an abort has ended the run. */
   handling: unknown = undefined;
   parsedInput: ParsedInput | null = null;
+  /** The call of the `run` hook. It lasts as long as the run, to which it gives its async context. */
+  hookCall: HookCall<HookedRun> | null = null;
   readonly #parts: AttemptParts;
   readonly #handler: Handler;
   readonly #input: unknown;
@@ -201,9 +206,10 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
 
   /** Ends the handler's use of steps and of its log. Returns a promise only if it has used either. */
   close(failure: { readonly thrown: unknown } | null): Promise<void> | undefined {
+    const mayStillFail = (): boolean => this.#task.hasCompletions || this.hookCall !== null;
     const closeLog = (): Promise<void> | undefined => {
       void this.report({ type: "stepsClosed" });
-      return this.#logWriter?.close(failure === null && this.reason === null && !this.#task.hasCompletions);
+      return this.#logWriter?.close(failure === null && this.reason === null && !mayStillFail());
     };
     return this.report({ type: "close", failure: this.#steps === null ? null : failure })?.then(closeLog) ?? closeLog();
   }
@@ -219,7 +225,8 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   suspend(suspension: Suspension, rest?: { readonly isCertain: boolean }): void {
     // Unless it has just begun a wait, the handler may be working outside steps. Its reaction to the signal shows that.
     const isIdle = rest !== undefined && (rest.isCertain || this.#controller === null);
-    const mayBeStale = this.#mayKeepFence || this.#mayKeepOldState;
+    const needsHookEnd = this.hookCall !== null && this.hooks?.cacheRuns !== true;
+    const mayBeStale = this.#mayKeepFence || this.#mayKeepOldState || needsHookEnd;
     this.#abort({ event: "suspend", reason: taskSuspended(this.id), suspension }, isIdle && !mayBeStale);
   }
 
@@ -327,6 +334,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
         return cache?.add(self, command.suspension) === true ? this.#pauseInCache() : this.onUse();
       case "uncache":
         if (command.isEvicted) steps?.lateWork.onAbort();
+        void this.hookCall?.end("suspended");
         return cache?.delete(self);
       case "reportLateWork":
         return steps?.lateWork.onWork();
@@ -334,19 +342,38 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   }
 
   #callHandler(): void {
-    // The replay begins before the first call.
-    // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the getter creates the runner
-    if (this.#task.hasStoredSteps) void this.#stepRunner;
     const onThrow = (thrown: unknown): void => void this.report({ type: "throw", thrown });
     try {
-      Promise.resolve(this.#call()).then((result) => this.#onReturn(result), onThrow);
+      Promise.resolve(this.#inHook(() => this.#beginReplay())).then((result) => this.#onReturn(result), onThrow);
     } catch (error) {
       onThrow(error);
     }
   }
 
   #replayHandler(): void {
-    void this.methods.cleanups.run(() => this.#call()).then(this.#waiter?.resolve, this.#waiter?.reject);
+    const cleanUp = (): Promise<void> => this.methods.cleanups.run(() => this.#call());
+    void (this.#inHook(cleanUp) as Promise<unknown>).then(this.#waiter?.resolve, this.#waiter?.reject);
+  }
+
+  #inHook(work: () => unknown): unknown {
+    const hook = this.hooks?.run;
+    // A batch has one call for all its tasks, which no task's hook could enclose.
+    if (hook === undefined || this.#task.callerScope === undefined) return work();
+    const { type, store } = this.#parts.worker.typeContext;
+    const { id, attempt } = this;
+    const call = { type, id, attempt, labels: this.#task.info.labels, isCleanup: this.#runState.isCleanup };
+    this.hookCall = new HookCall<HookedRun>("run", call, store.clock);
+    return this.hookCall.enter(hook, () => {
+      if (this.reason !== null) throw this.reason;
+      return work();
+    });
+  }
+
+  #beginReplay(): unknown {
+    // The replay begins before the first call.
+    // oxlint-disable-next-line typescript/no-meaningless-void-operator -- the getter creates the runner
+    if (this.#task.hasStoredSteps) void this.#stepRunner;
+    return this.#call();
   }
 
   #endReplay(): void {
@@ -429,6 +456,10 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   }
 
   // What the worker and the steps need.
+
+  get hooks(): TaskHooks | undefined {
+    return this.#parts.hooks;
+  }
 
   get classes(): ClassRegistry {
     return this.#parts.worker.typeContext.codec.classes;
