@@ -1,6 +1,8 @@
 /** A task with a unique key also waits for the cancelled descendants of the key's former holders. */
 import assert from "node:assert/strict";
+import { mock } from "node:test";
 import { snooze } from "../../src/client/context/snooze.ts";
+import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { addClient, type TestClient } from "./program.ts";
 import { FINISHED, hang, markers, scenario, work } from "./unique-cases.ts";
 
@@ -126,6 +128,25 @@ scenario("the next task leaves the only slot of its limit key to the cleanup of 
   await sleep(2_000);
   await (await type.submit("last", { key: "k", ...REPLACING })).result({ timeoutMs: 60_000 });
   assert.deepEqual(events, ["undone", "last"]);
+});
+
+scenario("a worker that may not read a descendant's type warns, and starts the next task", async (client, world) => {
+  const { q, store } = addClient(world);
+  const warnings = [];
+  const { type, first } = await reserve(client, ANCESTRIES.grandchild, []);
+  await first.cancel();
+  await client.sleep(1_000);
+  await client.q.close();
+  const range = store.range.bind(store);
+  store.range = (request, options) =>
+    request.key.startsWith("task/seat/")
+      ? Promise.reject(new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "permission denied"))
+      : range(request, options);
+  const emit = mock.method(process, "emitWarning", (message, { code }) => warnings.push(`${code} ${message}`));
+  work(q.tasks.type(type.name), () => null);
+  await (await q.tasks.type(type.name).submit("last", FINISHED)).result({ timeoutMs: 1_000 });
+  emit.mock.restore();
+  assert.match(warnings.join(), /QUORATE_CLEANUP_NOT_AWAITED .* may not read descendants of type "seat"/);
 });
 
 scenario("a removed former holder leaves no entry", async (client) => {

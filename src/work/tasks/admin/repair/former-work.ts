@@ -108,7 +108,7 @@ function warnOfDenial({ store, type }: TaskTypeContext, denied: string): void {
   const subject = `task ${JSON.stringify(type)}: its worker may not read descendants of type ${JSON.stringify(denied)}`;
   logOf(store.clock).warnOnce(
     `${subject}, so a task with a unique key starts without waiting for their cleanups; grant the worker access to that type`,
-    "QUORATE_IGNORED_OPTION",
+    "QUORATE_CLEANUP_NOT_AWAITED",
     subject,
     { taskType: type },
   );
