@@ -75,6 +75,35 @@ export const INTENDED: readonly Intended[] = [
     changelog: "A task with a unique key starts only when the key's former holders have ended.",
     plan: '{"script":[{"kind":"step","label":0,"name":"do","ms":1500}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["worker.stall(3 s)","order.cancel()","orders.submit()"]}],"unique":"finished","workers":2}',
   },
+  // A child's step ends while the successor waits for that child.
+  {
+    part: "workflows",
+    scenario: /unique: "(finished|replace)".*t\.child\(/s,
+    fact: /^orders\.submit/,
+    older: /^(start of again\S+: beside w\d\n?)+$/,
+    newer: /^(start of again\S+: alone\n?)+$/,
+    changelog: "A task with a unique key starts only when the key's former holders have ended.",
+    plan: '{"script":[{"kind":"call","label":2,"name":"child","script":[{"kind":"step","label":0,"name":"do","ms":1500}]}],"calls":[{"label":1,"after":0,"delayMs":1000,"actions":["worker.stall(3 s)","tasks.cancelAll({ labels, unfinished })","orders.submitAll()"]}],"unique":"finished","workers":2}',
+  },
+  {
+    part: "workflows",
+    scenario: /unique: "(finished|replace)".*orders\.submit.*\.retry/s,
+    fact: /^(order|orders|task)\.retry/,
+    older: /^result: (true|[1-9]\d*)\n/,
+    newer: /^result: (FAILED_PRECONDITION|\d+)\n/,
+    holds: (difference) => difference.newer.includes("FAILED_PRECONDITION") || missed(difference) > 0,
+    changelog: "A retry takes its unique key again.",
+    plan: '{"script":[{"kind":"step","label":99,"name":"n99","fails":"until retry","error":"nonRetryable"}],"calls":[{"label":1,"delayMs":1000,"actions":["orders.submit()","order.retry()"]}],"unique":"replace"}',
+  },
+  {
+    part: "workflows",
+    scenario: /unique: "finished".*\.retry.*orders\.submit/s,
+    fact: /^orders\.submit\(\)/,
+    older: /^result: accepted\n/,
+    newer: /^result: duplicate(\n(start of|task|step) again.*: \(none\))+$/,
+    changelog: "A retry takes its unique key again.",
+    plan: '{"script":[{"kind":"step","label":99,"name":"n99","fails":"until retry","error":"nonRetryable"}],"calls":[{"label":1,"delayMs":1000,"actions":["order.retry()","orders.submit()"]}],"unique":"finished"}',
+  },
   // Coordination
   {
     part: "coordination",
@@ -174,16 +203,6 @@ export const INTENDED: readonly Intended[] = [
     newer: "result: true",
     changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","order.cancel()"]}]}',
-  },
-  // The holder's stalled worker has yet to end it, so the successor waits, and a child's step ends meanwhile.
-  {
-    part: "short waits",
-    scenario: /unique: "(finished|replace)".*worker\.stall/s,
-    fact: /^orders\.submit(All)?\(\) during a short wait$/,
-    older: /^start of again\S+: beside w0$/,
-    newer: /^start of again\S+: alone$/,
-    changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
-    plan: '{"script":[{"kind":"call","label":3,"name":"group","script":[{"kind":"step","label":0,"name":"do","ms":1500}]}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["worker.stall(3 s)","order.cancel()","orders.submit()"]}],"unique":"finished","workers":2}',
   },
 ];
 
