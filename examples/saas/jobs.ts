@@ -1,8 +1,9 @@
 /** The background jobs of a multi-tenant product. */
-import { type EndedTask, NonRetryableError, type Quorate } from "quorate";
+import type { EndedTask, Quorate } from "quorate";
 
 export interface Webhook {
   readonly endpoint: string;
+  /** The ID of the event. */
   readonly event: string;
 }
 
@@ -15,8 +16,10 @@ export interface Booking {
 /** The outside services. Each ignores a repeated call with the same idempotency key. */
 export interface Services {
   /** Returns the HTTP status. */
-  post(webhook: Webhook, idempotencyKey: string): Promise<number>;
+  post(webhook: Webhook, idempotencyKey: string, signal: AbortSignal): Promise<number>;
   mail(to: string, text: string, idempotencyKey: string): Promise<void>;
+  /** Alerts an operator. */
+  page(text: string, idempotencyKey: string): Promise<void>;
 }
 
 /** All in ms. */
@@ -34,60 +37,89 @@ export const TIMES: Times = {
   digestMaxWait: 30 * MINUTE,
   reminderLead: 60 * MINUTE,
 };
+const TIMEOUT_MS = 10_000;
+/** Four attempts send an event, and the fifth disables its endpoint. */
+const ROUND = 5;
+const GONE = 410;
 const DISABLED = new Date("9999-01-01");
 
 export function defineJobs(q: Quorate, services: Services, times: Times = TIMES) {
-  // The tasks of an endpoint run one at a time, and one that backs off holds up the next.
+  const alerts = q.tasks.define(
+    "alert",
+    ({ type, labels, reason }: EndedTask, task) =>
+      services.page(`A ${type} of ${labels?.["tenant"]} has failed: ${reason}`, task.id),
+    { attempts: Infinity },
+  );
+  // These attempts outlast an outage of about an hour.
+  const mailing = { attempts: 30, runMs: TIMEOUT_MS, whenEnded: { failed: alerts } };
+
+  // The tasks of an endpoint run one at a time. An event never fails, because the next one would then overtake it.
   const webhooks = q.tasks.define(
     "webhook",
     async (webhook: Webhook, task): Promise<void> => {
-      const status = await services.post(webhook, task.id);
-      if (status < 300) return;
-      if (status !== 410 && task.attempt < task.info().maxAttempts) throw new Error(`HTTP ${status}`);
-      // The pause comes before the failure, so no later event is sent, and none fails too.
-      await webhooks.setLimits(webhook.endpoint, { pausedUntil: DISABLED });
-      throw new NonRetryableError(`HTTP ${status}`);
+      // The last attempt of a round sends nothing, so that crashes and timeouts count too.
+      if (task.attempt % ROUND !== 0) {
+        const status = await services.post(webhook, task.id, task.signal);
+        if (status < 300) return;
+        if (status !== GONE) throw new Error(`HTTP ${status}`);
+      }
+      await disabling.submit(webhook.endpoint, { id: `${task.id}/${task.attempt}`, labels: task.info().labels });
+      throw new Error("the endpoint is disabled");
     },
     {
-      attempts: 4,
-      retry: { baseMs: times.firstRetry, maxMs: 60 * MINUTE },
+      attempts: Infinity,
+      retry: (attempt) => times.firstRetry * 2 ** Math.max(0, (attempt % ROUND) - 1),
+      runMs: TIMEOUT_MS,
       perKey: { concurrency: 1, holdWhileWaiting: true },
-      whenEnded: { failed: "webhook-notice" },
     },
   );
-  const notices = q.tasks.define("webhook-notice", async ({ key, labels, reason }: EndedTask, task) => {
-    await services.mail(`admin@${labels?.["tenant"]}`, `Your webhook to ${key} has failed: ${reason}`, task.id);
-  });
-  const digests = q.tasks.define("digest", async (events: string[], task) => {
-    await services.mail(`${task.info().key}`, `News: ${events.join(", ")}`, task.id);
-  });
-  const reminders = q.tasks.define("reminder", async ({ user, id, startsAt }: Booking, task) => {
-    await services.mail(user, `Booking ${id} starts at ${startsAt.toISOString()}`, task.id);
-  });
+  const disabling = q.tasks.define(
+    "disabling",
+    async (endpoint: string, task): Promise<void> => {
+      const admin = `admin@${task.info().labels["tenant"]}`;
+      await task.step("pause", () => webhooks.setLimits(endpoint, { pausedUntil: DISABLED }));
+      await task.step("tell", ({ key }) => services.mail(admin, `Your webhook to ${endpoint} is disabled`, key));
+    },
+    mailing,
+  );
+  const digests = q.tasks.define(
+    "digest",
+    // A repeated notify() has added its event again.
+    (events: string[], task) =>
+      services.mail(`${task.info().key}`, `News: ${[...new Set(events)].join(", ")}`, task.id),
+    mailing,
+  );
+  const reminders = q.tasks.define(
+    "reminder",
+    ({ user, id, startsAt }: Booking, task) => {
+      const text = `Booking ${id} starts at ${startsAt.toISOString()}`;
+      // Saving a booking again within its last hour runs a second task, so the key is not the task's ID.
+      return services.mail(user, text, `${task.info().labels["tenant"]}/${id}/${startsAt.getTime()}`);
+    },
+    mailing,
+  );
 
   return {
     start(): void {
-      for (const type of [notices, digests, reminders]) type.start({ concurrency: 8 });
-      // The notice reports a failure, so the worker need not log it.
-      webhooks.start({ concurrency: 8 }).on("failed", () => {});
+      alerts.start();
+      // A notice or an alert reports what keeps failing, so the workers need not log each attempt.
+      for (const type of [webhooks, disabling, digests, reminders])
+        type.start({ concurrency: 8 }).on("failed", () => {});
     },
 
     async sendWebhook(tenant: string, webhook: Webhook): Promise<void> {
-      await webhooks.submit(webhook, { key: webhook.endpoint, labels: { tenant } });
+      const { endpoint, event } = webhook;
+      await webhooks.submit(webhook, { id: `${tenant} ${endpoint} ${event}`, key: endpoint, labels: { tenant } });
     },
 
-    /** Sends the failed event again, ahead of those that have waited behind it. */
     async enableEndpoint(endpoint: string): Promise<void> {
-      for await (const { id } of webhooks.list({ key: endpoint, state: "failed" })) {
-        await webhooks.handle(id).retry();
-        await webhooks.handle(id).reschedule({ priority: 0 });
-      }
       await webhooks.setLimits(endpoint, { pausedUntil: null });
     },
 
+    /** Equal texts in one digest count as one event. */
     async notify(tenant: string, user: string, event: string): Promise<void> {
       const debounce = {
-        key: user,
+        key: `${tenant}/${user}`,
         windowMs: times.digestWindow,
         maxWaitMs: times.digestMaxWait,
         collect: { maxItems: 100 },
@@ -99,7 +131,7 @@ export function defineJobs(q: Quorate, services: Services, times: Times = TIMES)
     async book(tenant: string, booking: Booking): Promise<void> {
       await reminders.submit(booking, {
         runAt: new Date(booking.startsAt.getTime() - times.reminderLead),
-        unique: { key: booking.id, until: "finished", onConflict: "replace" },
+        unique: { key: `${tenant}/${booking.id}`, until: "finished", onConflict: "replace" },
         labels: { tenant },
       });
     },

@@ -22,6 +22,7 @@ const services: Services = {
     console.log(`mail to ${to}: ${text}`);
     happened.emit("mail");
   },
+  page: async (text) => console.log(`alert: ${text}`),
 };
 
 await using directory = await mkdtempDisposable(join(tmpdir(), "quorate-saas-"));

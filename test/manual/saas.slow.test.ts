@@ -9,5 +9,5 @@ test("the webhooks, the digest and the reminder of examples/saas pass their test
   const { NODE_TEST_CONTEXT: _, ...env } = process.env;
   const script = join(import.meta.dirname, "../../scripts/example.mjs");
   const { stdout } = await promisify(execFile)(process.execPath, [script, "saas/test"], { env });
-  assert.match(stdout, /pass 3\n.*fail 0\n/);
+  assert.match(stdout, /pass 10\n.*fail 0\n/);
 });
