@@ -1,6 +1,6 @@
 /** The SQL that `quorate migrate --print` gives to an administrator. */
 
-import { objectsOf, SCHEMA_VERSION } from "./migrations.ts";
+import { objectsOf, SCHEMA_VERSION, TRIGGER_FUNCTIONS } from "./migrations.ts";
 import type { Objects } from "./privileges.ts";
 import type { Schema } from "./schema.ts";
 import { upgradeStatement } from "./upgrade.ts";
@@ -18,7 +18,9 @@ ${upgradeStatement(schema)}`;
 export function grantScript({ id }: Schema, role: string): string {
   const to = `TO "${role.replaceAll('"', '""')}";\n`;
   const grant = (privileges: string, kind: keyof Objects): string => {
-    const names = objectsOf(kind).map((name) => `\n  ${id}.${name}`);
+    const names = objectsOf(kind)
+      .filter((name) => !TRIGGER_FUNCTIONS.includes(name))
+      .map((name) => `\n  ${id}.${name}`);
     return `GRANT ${privileges}${names.join(",")}\n${to}`;
   };
   return [
