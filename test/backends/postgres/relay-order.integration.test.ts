@@ -2,10 +2,13 @@
 
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { putOp } from "../../../src/client/kv/requests.ts";
+import { eventually } from "../../support/eventually.ts";
 import { PGBOUNCER, Pgbouncer } from "../../support/pgbouncer.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
-import { openSchema, until, WAIT } from "./inbox-fixture.ts";
+import { passedRelays } from "../../upgrades/scenarios/relays.ts";
+import { openSchema, WAIT } from "./inbox-fixture.ts";
 
 const LATER_MS = 600_000;
 const replacing = (key) => ({ delayMs: LATER_MS, unique: { key, until: "finished", onConflict: "replace" } });
@@ -18,7 +21,7 @@ async function pendingInputs(type) {
 }
 
 async function marksIn({ pool, schema }) {
-  return (await pool.query(`SELECT key FROM ${schema}.kv WHERE position('//unique/passed/' IN key) > 0`)).rows;
+  return (await pool.query(`SELECT key, value FROM ${schema}.kv WHERE position('//unique/passed/' IN key) > 0`)).rows;
 }
 
 /** Two transactions submit, and then commit in the other order. `begin` prepares each. */
@@ -150,6 +153,27 @@ describe("the relays of a key", { skip: missing(POSTGRES), concurrency: 3 }, () 
     assert.equal(await type.run(null, { ...replacing("k".repeat(512)), delayMs: 0, timeoutMs: 20_000 }), "ran");
   });
 
+  test("are not dropped by a mark that a restore has rewritten", async (t) => {
+    const setup = await open(t);
+    const { q, transact } = setup;
+    const type = q.tasks.type("t");
+    await transact((tx) => tx.submit(type, "stale", replacing("k")));
+    await type.submit("plain", replacing("k"));
+    const newest = await transact((tx) => tx.submit(type, "newest", replacing("k")));
+    await newest.status();
+    const [{ key, value }] = await marksIn(setup);
+    await q.store.put(putOp(String(key), String(value), (await q.store.grantLease(600)).id).request);
+    type.work(() => {});
+    await newest.result(WAIT);
+    assert.deepEqual([await pendingInputs(type), await marksIn(setup)], [["newest"], []]);
+  });
+
+  test("resume as the upgrade scenario of their mark expects", async (t) => {
+    const { q, pool } = await open(t);
+    const saved = await passedRelays.write({ q, name: "t", pool });
+    await passedRelays.resume({ q, name: "t", saved, isBackup: false });
+  });
+
   for (const held of ["started", "finished"]) {
     test(`of one commit run one task until it has ${held}, and a later commit runs another`, async (t) => {
       const setup = await open(t);
@@ -178,11 +202,14 @@ describe("the relays of a key", { skip: missing(POSTGRES), concurrency: 3 }, () 
     await type.submit("later", replacing("held"));
     const listOf = (round) => Array.from({ length: 20 }, (_, at) => ({ input: round, ...replacing(`new ${at}`) }));
     await transact((tx) => tx.submitAll(type, [...listOf(1), ...listOf(2)]));
-    await until("relays have given up their slots", async () => (await relayType.count({ stage: "delayed" })) > 0);
-    assert.equal(await relayType.count({ stage: "blockedByKey" }), 20);
+    const count = (stage) => relayType.count({ stage });
+    const check = async () => assert.ok((await count("blockedByKey")) <= 20 && (await count("delayed")) > 0);
+    await eventually("relays have given up their slots", check, { withinMs: 60_000 });
     const moved = await transact((tx) => tx.submit(type, "now", { ...replacing("held"), delayMs: 0 }));
     await type.handle((await moved.result(WAIT)).id).result(WAIT);
     assert.deepEqual(runs, ["now"]);
+    // One relay has taken the free capacity, and its successor may have replaced its task.
+    assert.ok((await count("blockedByKey")) >= 19);
     await relayType.cancelAll({ state: ["blocked", "waiting", "running"] });
   });
 

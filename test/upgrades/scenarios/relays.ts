@@ -44,3 +44,30 @@ export const relays: Scenario = {
     assert.equal(await relayType.count({ labels: { tenant: name } }), 5);
   },
 };
+
+/** Since 0.14: a plain replacement has passed a waiting relay, and a collected task waits for the previous one. */
+export const passedRelays: Scenario = {
+  needsPostgres: true,
+  async write({ q, name, pool }) {
+    const type = q.tasks.type(name);
+    const client = await pool.connect();
+    await client.query("BEGIN");
+    const relay = await q.inTransaction(client).submit(type, "stale", { unique, delayMs: DECADES_MS });
+    await client.query("COMMIT");
+    client.release();
+    const plain = await type.submit("plain", { unique, delayMs: DECADES_MS });
+    await type.submit([1], { debounce });
+    const digest = await type.submit([2], { debounce, key: "other" });
+    return JSON.stringify([relay.id, plain.id, digest.id]);
+  },
+  async resume({ q, name, saved, isBackup }) {
+    const type = q.tasks.type(name);
+    const [relay, plain, digest] = JSON.parse(saved);
+    await using _worker = type.work(() => assert.fail("no task is due"));
+    const { id } = await q.tasks.type(`${name}/tx.submit`).handle(relay).result(WAIT);
+    // A restore voids the mark.
+    assert.equal(id === plain, !isBackup);
+    const joined = await type.submit([3], { debounce: { ...debounce, windowMs: 1 }, key: "other" });
+    assert.deepEqual([joined.id, await type.count({ stage: "delayed" })], [digest, 3]);
+  },
+};

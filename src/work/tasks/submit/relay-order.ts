@@ -16,7 +16,7 @@ import { readKeys } from "../../../client/kv/multi-read.ts";
 import { comparison, deleteOp, putOp } from "../../../client/kv/requests.ts";
 import { patiently } from "../../../client/session/preliminary-request.ts";
 import { sharedLeases, type TtlLeases } from "../../../client/session/ttl-leases.ts";
-import type { Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import type { ByteString, Compare, KeyValue, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
 import { encodeJson } from "../format/task/record.ts";
 import { encodedRelayKey, type RelayedSubmission, type RelayMark } from "../format/task/sending-task.ts";
 import type { SubmitOptions } from "../store/options/options.ts";
@@ -62,7 +62,7 @@ async function orderOfReplacement({ typeContext, options, ctx }: Submission): Pr
   const mark = relayKeysOf(type).relayMark(limitKey);
   const lease = await leasesOf(typeContext).lease(ctx);
   return {
-    writesOf: ({ id }) => ({ compare: [], success: [putOp(mark, encodeJson({ id } satisfies RelayMark), lease)] }),
+    writesOf: ({ id }) => ({ compare: [], success: [markOp(mark, { id }, lease)] }),
   };
 }
 
@@ -76,7 +76,7 @@ async function orderOfRelay(submission: Submission, receipt: Receipt): Promise<R
   const isLast = !found.keys().some((key) => key.startsWith(backlog));
   const kv = found.get(mark);
   const markedAt = kv?.modRevision ?? 0;
-  const { id, replacedAt = markedAt }: Partial<RelayMark> = kv ? (decodeJson(kv.key, kv.value) as RelayMark) : {};
+  const { id, replacedAt = markedAt } = decodeMark(kv) ?? { id: undefined, replacedAt: 0 };
   const enteredAt = found.get(record)?.createRevision ?? Number.POSITIVE_INFINITY;
   const orderWith = (opsOf: (outcome: RelayedSubmission) => readonly RequestOp[]): RelayOrder => ({
     writesOf(outcome) {
@@ -98,7 +98,7 @@ async function orderOfRelay(submission: Submission, receipt: Receipt): Promise<R
   }
   if (isLast || options.unique === undefined) return clearing;
   const lease = await leasesOf(typeContext).lease(ctx);
-  return orderWith((task) => [putOp(mark, encodeJson({ id: task.id, replacedAt } satisfies RelayMark), lease)]);
+  return orderWith((task) => [markOp(mark, { id: task.id, replacedAt }, lease)]);
 }
 
 /** The relay is a duplicate whether or not this takes effect. */
@@ -108,6 +108,16 @@ async function settle({ typeContext: { store }, ctx }: Submission, order: RelayO
   } catch (error) {
     if (!hasCode(error, "NO_SPACE")) throw error;
   }
+}
+
+function markOp(key: ByteString, mark: Omit<RelayMark, "lease">, lease: LeaseId): RequestOp {
+  return putOp(key, encodeJson({ ...mark, lease: String(lease) } satisfies RelayMark), lease);
+}
+
+function decodeMark(kv: KeyValue | undefined): RelayMark | null {
+  if (kv === undefined) return null;
+  const mark = decodeJson(kv.key, kv.value) as RelayMark;
+  return mark.lease === String(kv.lease) ? mark : null;
 }
 
 function isReplacement({ debounce, unique }: SubmitOptions): boolean {

@@ -77,6 +77,8 @@ export interface RelayMark {
   readonly id: string;
   /** The revision of the last plain replacement that has done so, or 0. Absent if that is this submission. */
   readonly replacedAt?: number;
+  /** The ID of its own lease. A restore gives it another, and new revisions, which makes the mark void. */
+  readonly lease: string;
 }
 
 /** Stores a relay's outcome as its checkpoint. */
