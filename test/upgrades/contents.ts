@@ -25,7 +25,7 @@ import { partitions } from "./scenarios/partitions.ts";
 import { pausedSchedule } from "./scenarios/paused-schedule.ts";
 import { reactions } from "./scenarios/reactions.ts";
 import { registeredClasses } from "./scenarios/registered-classes.ts";
-import { relays } from "./scenarios/relays.ts";
+import { passedRelays, relays } from "./scenarios/relays.ts";
 import { replicaHints } from "./scenarios/replica-hints.ts";
 import { replicas } from "./scenarios/replicas.ts";
 import { requests } from "./scenarios/requests.ts";
@@ -68,6 +68,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "kept-checkpoints": keptCheckpoints,
   ...reactions,
   relays,
+  "passed-relays": passedRelays,
   ...kvParticipants,
   "late-outcome": lateOutcome,
   partitions,
