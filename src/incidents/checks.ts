@@ -132,7 +132,8 @@ function withoutReport(q: Quorate): Finding[] {
 async function readMembers(context: CheckContext): Promise<Result> {
   const { members, leader, readMs, leaderless = [] } = await readCluster(context);
   const findings: Finding[] = [];
-  const add = (subject: string, problem: string): number => findings.push({ subject, problem, graceMs: GRACE_MS });
+  const add = (subject: string, problem: string, rest?: Partial<Finding>): number =>
+    findings.push({ subject, problem, graceMs: GRACE_MS, ...rest });
   const hasLeader = leader !== null || members.some(({ status }) => status?.isLeader === true);
   const uncontacted = members.filter(
     ({ id, status, error }) => status === null && error === null && !leaderless.includes(id),
@@ -141,16 +142,25 @@ async function readMembers(context: CheckContext): Promise<Result> {
   const reachable = voters.filter(({ error }) => error === null).length;
   const hasMajority = 2 * reachable > voters.length;
   const quorum = hasMajority ? "" : `. It has lost its quorum: ${reachable} of ${voters.length} members respond`;
+  const down = voters.filter(({ error }) => error !== null).map(({ id, name }) => name || id);
+  const advice = hasMajority ? {} : { remedy: quorumRemedy(down, Math.floor(voters.length / 2) + 1 - reachable) };
   if (!hasLeader && uncontacted === 0)
-    add(CLUSTER, `has no leader, and cannot accept writes until a majority of its members elect one${quorum}`);
+    add(CLUSTER, `has no leader, and cannot accept writes until a majority of its members elect one${quorum}`, advice);
   // A member can still name the leader that it last knew.
-  else if (!hasMajority && readMs === null) add(CLUSTER, `cannot accept writes${quorum}`);
+  else if (!hasMajority && readMs === null) add(CLUSTER, `cannot accept writes${quorum}`, advice);
   for (const { id, name, error } of members) {
-    if (error !== null) add(`Member ${name || id}`, `is unreachable: ${error}`);
-    else if (leaderless.includes(id))
+    if (error !== null) add(`Member ${name || id}`, `is unreachable: ${error}`, { variant: "unreachable" });
+    // Without a majority, a healthy member has no leader either.
+    else if (leaderless.includes(id) && hasMajority)
       add(`Member ${name || id}`, "reports no leader. Check its peer connections before you restart another member");
   }
   return { findings, unknown: uncontacted > 0 ? `${uncontacted} of ${members.length} were not contacted` : null };
+}
+
+function quorumRemedy(down: readonly string[], needed: number): string {
+  const list = (type: Intl.ListFormatType): string => new Intl.ListFormat("en", { type }).format(down);
+  const members = needed === 1 ? list("disjunction") : `${needed} of ${list("conjunction")}`;
+  return `Start ${members}. If a member is running, restore its network connections. Do not restart a member that responds.`;
 }
 
 async function checkParticipants(context: CheckContext): Promise<Result> {
@@ -220,9 +230,8 @@ async function checkPartitions({ q, call }: CheckContext): Promise<Result> {
       ...(failures.size > 0 ? [`has a failing handler for ${failures.size} of ${count} partitions`] : []),
     ];
     if (problems.length === 0) return [];
-    return [
-      { subject: `Partition set ${name}`, problem: problems.join(", and "), params: { name }, graceMs: GRACE_MS },
-    ];
+    const [subject, variant] = [`Partition set ${name}`, `${unowned > 0} ${failures.size > 0}`];
+    return [{ subject, problem: problems.join(", and "), variant, params: { name }, graceMs: GRACE_MS }];
   });
   return { findings, unknown: isTruncated ? `only the first ${sets.length} sets were read` : null };
 }

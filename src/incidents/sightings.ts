@@ -6,7 +6,7 @@
 import type { Quorate } from "../index.ts";
 import type { Finding } from "../work/operations.ts";
 
-export interface Sighted extends Finding {
+export interface Sighted extends Omit<Finding, "variant"> {
   /** When this client first saw it, in Unix milliseconds. */
   readonly firstSeenAt: number;
   /** False until it has been in every check for its `graceMs`. */
@@ -15,6 +15,9 @@ export interface Sighted extends Finding {
 
 interface Sighting {
   readonly firstAt: number;
+  readonly variant: string | undefined;
+  /** When the variant was first seen. */
+  readonly variantAt: number;
   readonly lastAt: number;
   readonly count: number;
   readonly isIncident: boolean;
@@ -42,13 +45,15 @@ export function withSightings(q: Quorate, check: string, findings: readonly Find
     ),
   );
   const after = new Map<string, Sighting>();
-  const sighted = findings.map((finding) => {
+  const sighted = findings.map(({ variant, ...finding }) => {
     const { subject, kind, graceMs } = finding;
     const name = `${kind} ${subject}`;
-    const { firstAt = now, count = 0 } = before.get(name) ?? {};
+    const last = before.get(name);
+    const { firstAt = now, count = 0 } = last ?? {};
+    const variantAt = last !== undefined && last.variant === variant ? last.variantAt : now;
     const isIncident = graceMs === undefined || (count + 1 >= MIN_SIGHTINGS && now - firstAt >= graceMs);
-    after.set(name, { firstAt, lastAt: now, count: count + 1, isIncident });
-    return { ...finding, firstSeenAt: firstAt, isIncident };
+    after.set(name, { firstAt, variant, variantAt, lastAt: now, count: count + 1, isIncident });
+    return { ...finding, firstSeenAt: variantAt, isIncident };
   });
   for (const [name, sighting] of isComplete ? [] : before)
     if (!after.has(name) && after.size < MAX_REMEMBERED) after.set(name, sighting);

@@ -96,6 +96,15 @@ scenario("a large store is read in part, and the rest is unknown", async ({ q, s
   assert.equal(cost.keys, 2_000);
 });
 
+test("another problem of a subject continues its incident, and has its own first sighting", () => {
+  let now = 0;
+  const q = { store: { clock: { wallClock: () => (now += 5_000) } } };
+  const sight = (variant) => withSightings(q, "Partitions", [{ subject: "set", variant, graceMs: 10_000 }], true)[0];
+  const seen = ["unowned", "unowned", "unowned", "failing", "failing"].map(sight);
+  assert.partialDeepStrictEqual(seen[2], { firstSeenAt: 5_000, isIncident: true });
+  assert.partialDeepStrictEqual(seen[4], { firstSeenAt: 20_000, isIncident: true });
+});
+
 test("an election or a handover becomes an incident only if it lasts", () => {
   const after = (subjects, { everyMs = 5_000, ...fields } = { graceMs: 10_000 }) => {
     let now = 0;
