@@ -129,7 +129,7 @@ async function changeMatches(type: string, operation: BulkOperation): Promise<vo
     ...found.values(),
   ])) {
     const tasks = batch.map(({ id, state, asOf }) => ({ id, state, asOf }));
-    await dashboard("changeMatchingTasks", { type, operation, tasks });
+    await dashboard("changeTasks", { type, operation, tasks });
   }
 }
 

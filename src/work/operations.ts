@@ -32,12 +32,12 @@ export {
   revisionOfType,
 } from "./operations/revisions.ts";
 export {
-  type BulkOperation,
-  changeFailed,
+  type BulkOutcome,
   changeShown,
   readShownLinks,
   readVersion,
 } from "./operations/shown-tasks.ts";
+export type { BulkOperation, SkippedTask } from "./operations/skipped-tasks.ts";
 export {
   type ActivityFilter,
   type ActivityView,
@@ -55,7 +55,7 @@ export {
   type TaskKeyRows,
 } from "./operations/views/key-backlogs.ts";
 export { readOutputs, readStreamBackwards, type StreamEntry, type StreamRow } from "./operations/views/outputs.ts";
-export type { Repair, Repairable } from "./operations/views/repairs.ts";
+export { type Repair, type Repairable, readAbandonment } from "./operations/views/repairs.ts";
 export { findById, findByLabels } from "./operations/views/search.ts";
 export { readTypeSettings } from "./operations/views/settings.ts";
 export type { StepAttempts } from "./operations/views/step-attempts.ts";

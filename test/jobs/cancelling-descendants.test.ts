@@ -1,7 +1,7 @@
 /** Which descendants `cancel()`, `cancelAll()` and the dashboard's bulk action cancel, and which they leave. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changeMatchingTasks, findTasks } from "../../src/dashboard/server/routes/task-matches.ts";
+import { changeTasks, findTasks } from "../../src/dashboard/server/routes/task-matches.ts";
 import { setUp } from "../workflows/fixture.ts";
 import { never } from "../workflows/handler-fixture.ts";
 
@@ -11,7 +11,7 @@ const BULK = {
   "the dashboard": async (q) => {
     const call = { signal: new AbortController().signal, timeoutMs: 60_000 };
     const { tasks } = await findTasks.run({ type: "parent" }, { q, call });
-    return await changeMatchingTasks.run({ type: "parent", tasks, prefix: "mine", operation: "cancel" }, { q, call });
+    return (await changeTasks.run({ type: "parent", tasks, prefix: "mine", operation: "cancel" }, { q, call })).changed;
   },
 };
 

@@ -77,7 +77,7 @@ export function post<Name extends ActionName>(name: Name, input: Loose<Input<Nam
 }
 
 /** The fields that say what the page had shown, or that make one request differ from the next. */
-const ATTEMPT_FIELDS = ["asOf", "repairs", "runId", "rewindId", "rewinds", "expected"];
+const ATTEMPT_FIELDS = ["asOf", "repairs", "runId", "rewindId", "rewinds", "expected", "abandoned"];
 
 /** The inputs of the actions whose outcome is unknown, by their other fields. */
 const unsettled = new Map<string, unknown>();

@@ -3,12 +3,22 @@ import { useState } from "react";
 
 const drafts = new Map<string, unknown>();
 
+export function draftOf<T>(name: string): T | undefined {
+  return drafts.get(name) as T | undefined;
+}
+
+type SetDraft<T> = (next: T | ((latest: T) => T)) => void;
+
 /** Like `useState`. Call `discard` once the draft is stored. */
-export function useDraft<T>(name: string, initial: () => T): readonly [T, (draft: T) => void, discard: () => void] {
-  const [draft, setDraft] = useState(() => (drafts.get(name) as T | undefined) ?? initial());
-  const set = (next: T): void => {
-    drafts.set(name, next);
-    setDraft(next);
+export function useDraft<T extends object>(
+  name: string,
+  initial: () => T,
+): readonly [T, SetDraft<T>, discard: () => void] {
+  const [draft, setDraft] = useState(() => draftOf<T>(name) ?? initial());
+  const set: SetDraft<T> = (next) => {
+    const value = typeof next === "function" ? next(draftOf<T>(name) ?? draft) : next;
+    drafts.set(name, value);
+    setDraft(value);
   };
   return [draft, set, () => drafts.delete(name)];
 }

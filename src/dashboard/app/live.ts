@@ -7,10 +7,12 @@ import { isHeld, onHoldChange } from "./hold.ts";
 export interface Live<T> {
   /** The last result. It is kept while later requests fail. */
   readonly data?: T | undefined;
-  /** When `data` arrived, in Unix milliseconds. */
-  readonly receivedAt?: number | undefined;
+  /** When `data` arrived, in Unix milliseconds. It is required, so that derived data keeps its age. */
+  readonly receivedAt: number | undefined;
   readonly error?: ApiError | undefined;
 }
+
+export const NOT_LOADED: Live<never> = { receivedAt: undefined };
 
 /** The data if the last request has succeeded. Use it for what is shown outside `Loaded`, which states the age of older data. */
 export function current<T>({ data, error }: Live<T>): T | undefined {
@@ -53,17 +55,17 @@ export function useIsStoreDown(): boolean {
  */
 export function usePolled<T>(name: string, input: unknown, intervalMs: number): Live<T> {
   const key = JSON.stringify([name, input]);
-  const [state, setState] = useState<Live<T> & { key: string }>({ key });
+  const [state, setState] = useState<Live<T> & { key: string }>({ ...NOT_LOADED, key });
   useEffect(() => {
     let timer: number | undefined;
     let quickPolls = 0;
     let inFlight: AbortController | undefined;
     let isAwaited = true;
-    let withheld: Live<T> | undefined;
-    const show = (result: Live<T>): void => {
+    let withheld: Partial<Live<T>> | undefined;
+    const show = (result: Partial<Live<T>>): void => {
       withheld = undefined;
       isAwaited = result.error !== undefined;
-      setState((last) => ({ ...(last.key === key && last), key, error: undefined, ...result }));
+      setState((last) => ({ ...(last.key === key ? last : NOT_LOADED), key, error: undefined, ...result }));
     };
     const stop = (): void => {
       window.clearTimeout(timer);
@@ -73,7 +75,7 @@ export function usePolled<T>(name: string, input: unknown, intervalMs: number): 
       stop();
       inFlight = new AbortController();
       const { signal } = inFlight;
-      const settle = (result: Live<T>): void => {
+      const settle = (result: Partial<Live<T>>): void => {
         if (signal.aborted) return;
         setFailing(poll, result.error?.status === 503);
         if (isHeld() && !isAwaited && result.error === undefined) withheld = result;
@@ -103,7 +105,7 @@ export function usePolled<T>(name: string, input: unknown, intervalMs: number): 
       document.removeEventListener("visibilitychange", poll);
     };
   }, [key, intervalMs]);
-  return state.key === key ? state : {};
+  return state.key === key ? state : NOT_LOADED;
 }
 
 export interface Sample<T> {

@@ -86,7 +86,7 @@ export function Shell({ session: { data, error } }: { session: Live<SessionInfo>
             <Confirmations>
               <ErrorBoundary key={path} query={query}>
                 {error?.status === 403 ? (
-                  <Loaded live={{ error }}>{() => null}</Loaded>
+                  <Loaded live={{ error, receivedAt: undefined }}>{() => null}</Loaded>
                 ) : current ? (
                   <current.Page />
                 ) : (

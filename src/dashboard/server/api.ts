@@ -18,6 +18,8 @@ import { Sessions, sessionCookie, tokenOf } from "./sessions.ts";
 type AnyRoute = Route<"query" | "action", object, unknown>;
 
 const TIMEOUT_MS = { query: 10_000, action: 60_000 };
+/** A timer can fire early by `performance.now()`. */
+const TIMER_SLACK_MS = 100;
 /** Limits concurrent logins, because each opens a connection and makes a member hash a password. */
 const MAX_PENDING_LOGINS = 8;
 const LOGIN: Spec<Input<"login">> = {
@@ -87,12 +89,14 @@ export class Api {
     const q = await identity.client();
 
     const timeoutMs = TIMEOUT_MS[route.kind];
+    const deadline = performance.now() + timeoutMs - TIMER_SLACK_MS;
     const controller = new AbortController();
     const { signal } = controller;
     setMaxListeners(0, signal);
+    const timedOut = (): HttpError => new HttpError(503, "TIMEOUT", describeTimeout(q, timeoutMs));
     let timeout: HttpError | undefined;
     const timer = setTimeout(() => {
-      timeout = new HttpError(503, "TIMEOUT", describeTimeout(q, timeoutMs));
+      timeout = timedOut();
       controller.abort(timeout);
     }, timeoutMs);
     // Only a query is aborted when the browser disconnects. An action continues if the user closes the page.
@@ -110,6 +114,8 @@ export class Api {
       });
     } catch (error) {
       if (isUnauthenticated(error)) identity.markRefused();
+      // The client's own timer can come first, and its message names the key that it was reading.
+      if (route.kind === "query" && hasCode(error, "TIMEOUT") && performance.now() >= deadline) throw timedOut();
       throw timeout !== undefined && hasCode(error, "ABORTED") ? timeout : error;
     } finally {
       clearTimeout(timer);

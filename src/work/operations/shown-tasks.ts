@@ -4,23 +4,27 @@
  */
 
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
+import { isError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import type { LinkKind, TaskLinks } from "../../shared/task-order/rounds.ts";
-import { checkFilter, FILTER, type TaskFilter } from "../tasks/admin/listing/filter.ts";
+import { checkFilter, FILTER, isUnfinished, type TaskFilter } from "../tasks/admin/listing/filter.ts";
 import { readFailedTasks } from "../tasks/admin/repair/failed-task.ts";
-import { warnIfRefused } from "../tasks/admin/repair/retried-children.ts";
 import { readLinks } from "../tasks/admin/repair/task-links.ts";
+import { wakeTask } from "../tasks/admin/repair/wake.ts";
 import { type Shown, type TaskVersion, versionOf } from "../tasks/bulk/as-shown.ts";
 import { cancelSelected } from "../tasks/bulk/cancel.ts";
-import { removeAll, removeFailed } from "../tasks/bulk/remove.ts";
-import { retryFailed, retrySelected } from "../tasks/bulk/retry.ts";
+import { removeAll } from "../tasks/bulk/remove.ts";
+import { retrySelected } from "../tasks/bulk/retry.ts";
 import { linksOf } from "../tasks/bulk/retry-order.ts";
-import { type Selection, selectorOf } from "../tasks/bulk/selection.ts";
-import type { Wording } from "../tasks/format/advice.ts";
+import { type Select, type Selection, selectorOf } from "../tasks/bulk/selection.ts";
+import { messageIn, type Wording } from "../tasks/format/advice.ts";
 import { taskUnknown } from "../tasks/format/errors.ts";
+import type { StoredTask } from "../tasks/format/stage.ts";
 import type { TaskReference } from "../tasks/format/task/record.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../tasks/store/stored-task.ts";
+import type { TaskTypeContext } from "../tasks/store/type-context.ts";
 import type { Operator } from "./operator.ts";
+import { type BulkOperation, explainSkipped, type SkippedTask, wasCancelled } from "./skipped-tasks.ts";
 
 /** @throws QuorateError `TASK_UNKNOWN` */
 export async function readVersion({ type, id }: TaskReference, { q, call }: Operator): Promise<TaskVersion> {
@@ -31,77 +35,122 @@ export async function readVersion({ type, id }: TaskReference, { q, call }: Oper
   return versionOf(task);
 }
 
-export type BulkOperation = "retry" | "wake" | "cancel" | "remove";
-
-interface Change {
+interface ShownChange {
   readonly type: string;
-  readonly filter: TaskFilter;
-  readonly keepSteps?: boolean;
-  readonly keepCheckpoint?: boolean | undefined;
-  /** Words the warnings about tasks that refuse. */
-  readonly say: Wording;
-}
-
-function checkpointChoice(keepCheckpoint: boolean | undefined): { readonly keepCheckpoint?: boolean } {
-  return keepCheckpoint === undefined ? {} : { keepCheckpoint };
-}
-
-/** Changes the failed tasks that match a filter and have not changed since `asOf`, and returns their number. */
-export function changeFailed(
-  {
-    type,
-    operation,
-    filter,
-    asOf,
-    keepSteps = false,
-    keepCheckpoint,
-    say,
-  }: Change & { readonly operation: "retry" | "remove"; readonly asOf: number },
-  { q, call }: Operator,
-): Promise<number> {
-  const { typeContext } = q.tasks.type(type).childType;
-  return operation === "retry"
-    ? retryFailed(typeContext, { ...filter, ...call, keepSteps, ...checkpointChoice(keepCheckpoint) }, asOf, say)
-    : removeFailed(typeContext, { ...filter, ...call }, asOf);
-}
-
-interface ShownChange extends Change {
   readonly operation: BulkOperation;
   /** A batch of `batchesFor`. */
   readonly tasks: readonly (Shown & { readonly id: string })[];
+  readonly filter: TaskFilter;
+  readonly keepSteps?: boolean;
+  readonly keepCheckpoint?: boolean | undefined;
+  /** Words the remedies of the tasks that refuse. */
+  readonly say: Wording;
 }
 
-/** Changes those of the tasks that still match the filter and are as shown, and returns their number. */
-export async function changeShown(
-  { type, operation, tasks, filter, keepSteps = false, keepCheckpoint, say }: ShownChange,
-  { q, call }: Operator,
-): Promise<number> {
+export interface BulkOutcome {
+  readonly changed: number;
+  /** All the other tasks. */
+  readonly skipped: readonly SkippedTask[];
+}
+
+/** Changes those of the tasks that still match the filter and are as shown. */
+export async function changeShown(change: ShownChange, operator: Operator): Promise<BulkOutcome> {
+  const { type, operation, tasks, filter, say } = change;
   if (tasks.length > TASKS_PER_CHANGE)
     throw invalidArgument(`${operation}: got ${tasks.length} tasks; send at most ${TASKS_PER_CHANGE}`);
-  const { typeContext } = q.tasks.type(type).childType;
+  const { typeContext } = operator.q.tasks.type(type).childType;
   const { clock } = typeContext.store;
+  using ctx = new OperationContext(clock, operator.call);
   const { search } = checkFilter(operation, filter, FILTER, clock.wallClock());
   const shown = new Map(tasks.map((task) => [task.id, task]));
-  const selection: Selection = { search, shown };
-  if (operation === "retry")
-    return await retrySelected(
-      typeContext,
-      { ...selection, ...call, keepSteps, ...checkpointChoice(keepCheckpoint) },
-      say,
-    );
-  if (operation === "remove") return await removeAll(typeContext, { ...selection, ...call });
-  using ctx = new OperationContext(clock, call);
-  if (operation === "cancel") return await cancelSelected([typeContext], { ...selection, keepSteps }, ctx);
+  const refusals = new Map<string, string>();
+  const onRefused = (id: string, error: unknown): void => {
+    if (!isError(error) || !hasCode(error, "FAILED_PRECONDITION", "MALFORMED")) throw error;
+    refusals.set(id, messageIn(say, error));
+  };
+  const selection = { search, shown, onRefused };
   const select = selectorOf(typeContext, selection, Number.POSITIVE_INFINITY, ctx);
-  let woken = 0;
-  for (const task of await readTasks(typeContext, [...shown.keys()], false, ctx)) {
-    try {
-      if ((await select(task)) && (await q.tasks.type(type).handle(task.id).wake(call))) woken++;
-    } catch (error) {
-      if (!hasCode(error, "TASK_UNKNOWN")) warnIfRefused(typeContext, error, say);
+  const changed = new Set(await CHANGES[operation]({ ...change, typeContext, selection, select, ctx }));
+  const left = [...shown.values()].filter(({ id }) => !changed.has(id));
+  const skipped = await explainSkipped({ typeContext, operation, select, refusals, ctx }, left);
+  return { changed: changed.size, skipped };
+}
+
+interface Batch extends ShownChange {
+  readonly typeContext: TaskTypeContext;
+  readonly selection: Selection & { readonly onRefused: (id: string, error: unknown) => void };
+  readonly select: Select;
+  readonly ctx: OperationContext;
+}
+
+/** Each returns the IDs of the tasks that it has changed. */
+const CHANGES: Readonly<Record<BulkOperation, (batch: Batch) => Promise<string[]>>> = {
+  async retry({ typeContext, selection, keepSteps = false, keepCheckpoint, ctx }) {
+    const retried: string[] = [];
+    const choice = { keepSteps, ...(keepCheckpoint !== undefined && { keepCheckpoint }) };
+    const onRetried = (id: string): void => void retried.push(id);
+    await retrySelected(typeContext, { ...selection, ...ctx.callOptions(), ...choice, onRetried });
+    return retried;
+  },
+
+  async wake(batch) {
+    const woken: string[] = [];
+    for (const { id } of await readSelected(batch)) {
+      try {
+        if (await wakeTask(batch.typeContext, id, batch.ctx)) woken.push(id);
+      } catch (error) {
+        if (!hasCode(error, "TASK_UNKNOWN")) batch.selection.onRefused(id, error);
+      }
     }
+    return woken;
+  },
+
+  /** A child that its parent in the same batch has cancelled counts too. */
+  async cancel(batch) {
+    const { typeContext, selection, keepSteps = false, ctx } = batch;
+    const before = await readSelected(batch);
+    await cancelSelected([typeContext], { ...selection, keepSteps }, ctx);
+    return await changedAmong(batch, before, async (was, now) => {
+      // A cancelled task may expire at once.
+      if (now === undefined) return true;
+      if (now.recordKv.modRevision === was.recordKv.modRevision && !isUnfinished(now.state)) return false;
+      return was.cancellation === undefined && (await wasCancelled(typeContext, now, ctx));
+    });
+  },
+
+  async remove(batch) {
+    const before = await readSelected(batch);
+    await removeAll(batch.typeContext, { ...batch.selection, ...batch.ctx.callOptions() });
+    return await changedAmong(batch, before, async (_, now) => now === undefined);
+  },
+};
+
+async function readSelected({ typeContext, tasks, select, ctx }: Batch): Promise<StoredTask[]> {
+  const found = await readTasks(typeContext, [...new Set(tasks.map(({ id }) => id))], false, ctx);
+  return (await Promise.all(found.map(select))).filter((task) => task !== null);
+}
+
+/** @param isChanged gets undefined for a task that is gone, even if another has its ID */
+async function changedAmong(
+  { typeContext, ctx }: Batch,
+  before: readonly StoredTask[],
+  isChanged: (was: StoredTask, now: StoredTask | undefined) => Promise<boolean>,
+): Promise<string[]> {
+  if (before.length === 0) return [];
+  const after = await readTasks(
+    typeContext,
+    before.map(({ id }) => id),
+    false,
+    ctx,
+  );
+  const changed: string[] = [];
+  for (const was of before) {
+    const now = after.find(
+      ({ id, recordKv }) => id === was.id && recordKv.createRevision === was.recordKv.createRevision,
+    );
+    if (await isChanged(was, now)) changed.push(was.id);
   }
-  return woken;
+  return changed;
 }
 
 /** Reads what `batchesFor` needs to know of some tasks of a type. */

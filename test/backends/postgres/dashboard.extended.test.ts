@@ -5,7 +5,7 @@ import { connect } from "../../../src/backends/postgres/index.ts";
 import { ROUTES } from "../../../src/dashboard/server/api.ts";
 import { RunningCommand } from "../../cli/command.ts";
 import { CHROMIUM, launchBrowser, openPage } from "../../integrations/dashboard/browser.ts";
-import { caller, FAILED, NOW, WAITING } from "../../integrations/dashboard/fixture.ts";
+import { caller, countFailed, FAILED, NOW, WAITING } from "../../integrations/dashboard/fixture.ts";
 import { addSampleData } from "../../integrations/dashboard/sample-data.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
@@ -113,9 +113,13 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("countTasksByStage", { type, prefix: "order-4101" }, /"done":0,"cancelled":0,"failed":1/);
     await check("getIncidentTasks", { type, kind: "postponed" }, /"tasks":\[\]/);
     await check("changeTask", { ...WAITING, type, id: "after-all", operation: "cancel" }, /^null$/);
-    await check("countFailedTasks", { type }, /"count":2/);
-    await check("retryFailedTasks", { ...NOW, type, prefix: "order-4101" }, /^1$/);
-    await check("removeFailedTasks", { ...NOW, type }, /^1$/);
+    const failed = await countFailed(call, { type });
+    await check(
+      "changeTasks",
+      { ...failed, prefix: "order-4101", operation: "retry" },
+      /"changed":1,.*no longer matches/,
+    );
+    await check("changeTasks", { ...failed, operation: "remove" }, /"changed":1,.*has been retried/);
     await check("submitTask", { type, id: "later", input: "1", delayMs: 3_600_000 }, /"duplicate":false/);
     await check("runTaskNow", { ...WAITING, type, id: "later" }, /^null$/);
     await check("getStepDurations", { type }, /"note":"Sample/);
@@ -131,9 +135,9 @@ describe("the dashboard on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_
     await check("findTasks", { type, stage: "ready" }, /"later"/);
     await check("getTaskLinks", { kind: "parents", type, ids: ["later"] }, /"links":\[\]/);
     await check(
-      "changeMatchingTasks",
+      "changeTasks",
       { type, stage: "ready", tasks: [{ id: "later", ...WAITING }], operation: "cancel" },
-      /^1$/,
+      /"changed":1,"skipped":\[\]/,
     );
     await check("getActivity", { type, period: "hour" }, /"bucketMs":60000/);
     assert.deepEqual([...uncalled], []);

@@ -7,7 +7,7 @@ import { after, before, mock, test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { run } from "../../../src/cli/program.ts";
 import { BUTTONS } from "../../../src/dashboard/server/advice.ts";
-import { FAILED, NOW, startDashboard } from "../../integrations/dashboard/fixture.ts";
+import { countFailed, FAILED, startDashboard } from "../../integrations/dashboard/fixture.ts";
 
 const warnings: string[] = [];
 mock.method(process, "emitWarning", (message) => void warnings.push(message));
@@ -243,21 +243,15 @@ test("an unknown task is explained without JavaScript, except to a program", asy
   await assert.rejects(type.handle("2").status(), /tx\.submit\(\)/);
 });
 
-test("the log names buttons for the dashboard's bulk refusals, and calls for the application's", async () => {
+test("the dashboard's bulk refusals name buttons, and the application's name calls", async () => {
   const { type, failed } = shop("logged");
-  await Promise.all(["all", "matching", "called"].map((id) => failed(id)));
-  await member.call("retryFailedTasks", { type: "logged", prefix: "all", ...NOW });
-  await member.call("changeMatchingTasks", {
-    type: "logged",
-    tasks: [{ id: "matching", ...FAILED }],
-    operation: "retry",
-  });
+  await Promise.all(["counted", "called"].map((id) => failed(id)));
+  const counted = await countFailed(member.call, { type: "logged", prefix: "counted" });
+  const [{ reason }] = (await member.call("changeTasks", { ...counted, operation: "retry" })).skipped;
+  assert.match(reason, /use "Keep steps and rerun"/);
+  assert.doesNotMatch(reason, JAVASCRIPT);
   await type.retryFailed({ prefix: "called" });
   const refusal = (id) => warnings.find((text) => text.includes(`the task ${id} was not retried`));
-  for (const id of ["all", "matching"]) {
-    assert.match(refusal(id), /use "Keep steps and rerun"/);
-    assert.doesNotMatch(refusal(id), JAVASCRIPT);
-  }
   assert.match(refusal("called"), /retry\(\{ keepSteps: true \}\)/);
 });
 
@@ -269,8 +263,10 @@ test("retry --all skips the children of a parent that has moved on, and both of 
   });
   for (const type of [child, parent]) type.start().on("failed", () => undefined);
   await (await parent.submit(null)).result();
-  assert.equal(await member.call("retryFailedTasks", { type: "replaced", ...NOW }), 0);
-  assert.match(warnings.at(-1), /2 failed children were not retried.*use "Retry" on the page of the task/);
+  const counted = await countFailed(member.call, { type: "replaced" });
+  const { changed, skipped } = await member.call("changeTasks", { ...counted, operation: "retry" });
+  assert.deepEqual([changed, skipped.length], [0, 2]);
+  assert.match(skipped[0].reason, /its parent .* is done.*use "Retry" on the page of the task/);
   const { stdout, stderr } = await task("retry replaced --all");
   assert.match(stdout, /0 retried/);
   assert.match(await follow(stderr || warnings.at(-1)), /1 retried/);

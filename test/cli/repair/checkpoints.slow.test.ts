@@ -23,7 +23,7 @@ test("a retry says whether it keeps the checkpoint, and a bulk retry names what 
     (await d.call("findTasks", { type: "billing" })).tasks.map(({ id, state, asOf }) => [id, { id, state, asOf }]),
   );
   await d.call("changeTask", { type: "billing", ...shown.get("b"), operation: "retry", keepCheckpoint: false });
-  await d.call("changeMatchingTasks", {
+  await d.call("changeTasks", {
     type: "billing",
     tasks: [shown.get("c")],
     operation: "retry",

@@ -172,7 +172,7 @@ for (const { name, open, skip } of STORES) {
       await prefix.fill("bulk-a");
       await button("Remove all failed").click();
       await confirm("Remove all failed", /Delete 2 failed tasks .* starts with "bulk-a"/, () => fail("bulk-a3"));
-      await see("Removed 2 tasks");
+      await see("Removed 2 of 2 tasks");
       assert.deepEqual([await failed("bulk-a"), await failed("bulk-")], [1, 3]);
 
       await prefix.fill("bulk-b");
@@ -261,6 +261,8 @@ for (const { name, open, skip } of STORES) {
       );
       await trips.start(null, { id: "1" });
       await closed.promise;
+      await visit("overview");
+      await row("trip 1 stuck 0").waitFor();
       await visit("sagas");
       await button("Cancel saga").click();
       await confirm("Cancel saga", "compensate its steps");

@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { after, before, test } from "node:test";
 import { z } from "zod";
 import { serveDashboard } from "../../../src/dashboard/server/server.ts";
-import { CHANGED, caller, type DashboardUnderTest, startDashboard } from "./fixture.ts";
+import { CHANGED, caller, countFailed, type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 
 let d: DashboardUnderTest;
@@ -41,7 +41,7 @@ test("an action leaves a task alone that has finished, failed again or been repl
       await assert.rejects(call("changeTask", { ...row[id], operation }), CHANGED);
   await assert.rejects(call("changeTask", { ...row.replaced, operation: "cancel" }), CHANGED);
   await assert.rejects(call("runTaskNow", row.replaced), CHANGED);
-  assert.equal(await call("changeMatchingTasks", { type: "charge", tasks: counted, operation: "remove" }), 1);
+  assert.equal((await call("changeTasks", { type: "charge", tasks: counted, operation: "remove" })).changed, 1);
   assert.deepEqual(await Array.fromAsync(type.list(), ({ id }) => id), ["again", "done", "finished", "replaced"]);
 });
 
@@ -51,13 +51,14 @@ test("an action on all failed tasks leaves those that have failed since the coun
   await failTasks(q, "refund", ["a1", "a2", "b1"], "declined");
   await type.submit(null, { id: "a3" });
   const filter = { type: "refund", prefix: "a" };
-  const { count, asOf } = await call("countFailedTasks", filter);
-  assert.equal(count, 2);
+  const counted = await countFailed(call, filter);
+  assert.equal(counted.tasks.length, 2);
+  const change = async (operation, prefix) => (await call("changeTasks", { ...counted, prefix, operation })).changed;
   await failTasks(q, "refund", ["a0", "a3"], "declined");
-  assert.equal(await call("retryFailedTasks", { ...filter, prefix: "a1", asOf }), 1);
+  assert.equal(await change("retry", "a1"), 1);
   await failTasks(q, "refund", ["a1"], "declined");
-  assert.equal(await call("retryFailedTasks", { ...filter, prefix: "a1", asOf }), 0);
-  assert.equal(await call("removeFailedTasks", { ...filter, asOf }), 1);
+  assert.equal(await change("retry", "a1"), 0);
+  assert.equal(await change("remove", "a"), 1);
   assert.deepEqual(await Array.fromAsync(type.list({ state: "failed" }), ({ id }) => id), ["a0", "a1", "a3", "b1"]);
 });
 

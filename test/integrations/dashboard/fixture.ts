@@ -49,6 +49,12 @@ export async function startDashboard(
   return { q, url: server.url, endpoints, call: caller(server.url), close, [Symbol.asyncDispose]: close };
 }
 
+/** Counts the failed tasks that match, as "Retry all failed" does. Returns the input of `changeTasks`, but for the operation. */
+export async function countFailed(call: Call, filter: { readonly type: string; readonly prefix?: string }) {
+  const { tasks } = await call("findTasks", { ...filter, state: "failed" });
+  return { ...filter, state: "failed" as const, tasks: tasks.map(({ id, state, asOf }) => ({ id, state, asOf })) };
+}
+
 export function post(url: string, input: unknown, headers: Record<string, string> = {}): Promise<Response> {
   const body = JSON.stringify(input);
   // No keep-alive: on a stalled machine, the server may close an idle connection just as it is reused.

@@ -9,7 +9,7 @@ import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import type { ActionName } from "../../../src/dashboard/server/protocol.ts";
 import { NonRetryableError, type Quorate, refused, saga } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import type { Call } from "./fixture.ts";
+import { type Call, countFailed } from "./fixture.ts";
 import { rejectMessages } from "./work-data.ts";
 
 export interface GuardCase {
@@ -211,22 +211,22 @@ export const CASES: Readonly<Record<string, GuardCase>> = {
   },
   ...Object.fromEntries(
     [
-      ["retryFailedTasks", "Retry all failed"],
-      ["removeFailedTasks", "Remove all failed"],
-    ].map(([route, button]) => [
+      ["retry", "Retry all failed"],
+      ["remove", "Remove all failed"],
+    ].map(([operation, button]) => [
       button,
       {
         ...FAILED_TASK,
-        route,
-        show: async (call, type) => ({ type, asOf: (await call("countFailedTasks", { type })).asOf }),
+        route: "changeTasks",
+        show: async (call, type) => ({ ...(await countFailed(call, { type })), operation }),
         button,
-        says: "0 tasks of 1",
+        says: "it has failed again since it was shown",
       },
     ]),
   ),
   "Cancel, of counted tasks": {
     ...FAILED_TASK,
-    route: "changeMatchingTasks",
+    route: "changeTasks",
     show: async (call, type) => {
       const { tasks } = await call("findTasks", { type });
       return { type, operation: "cancel", tasks: tasks.map(({ id, state, asOf }) => ({ id, state, asOf })) };

@@ -29,7 +29,7 @@ describe("an action's request", { concurrency: true }, () => {
         const response = await d.call(route, input as never).catch((error) => error);
         if (!isChanged) return assert.notDeepEqual(await keysOf(d.q, name), keys, String(response));
         // A bulk action returns its count.
-        assert.ok(response === 0 || response?.status === 409, String(response));
+        assert.ok((response?.changed ?? response) === 0 || response?.status === 409, String(response));
         assert.deepEqual(await keysOf(d.q, name), keys);
       });
     }

@@ -45,7 +45,10 @@ describe("what the dashboard offers", { concurrency: true }, () => {
       asOf,
     }));
     for (const [at, keepSteps] of [false, true].entries()) {
-      assert.equal(await d.call("changeMatchingTasks", { type: "counted", tasks, operation: "cancel", keepSteps }), 1);
+      assert.equal(
+        (await d.call("changeTasks", { type: "counted", tasks, operation: "cancel", keepSteps })).changed,
+        1,
+      );
       await assert.rejects(handles[at].result(), { code: "TASK_CANCELLED" });
     }
     assert.deepEqual(bookings.released, ["a", "b"]);

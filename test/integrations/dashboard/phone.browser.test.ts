@@ -9,7 +9,7 @@ import { startOrder } from "./step-data.ts";
 
 /**
  * A page script that lists what a phone user could not see or tap. Cards clip their content, so the page's width alone
- * would miss it. Only the dependency graph and text blocks may scroll sideways.
+ * would miss it. Only the dependency graph and text blocks may scroll sideways. A link in a sentence has no minimum size.
  */
 const LAYOUT_PROBLEMS = `(() => {
   const problems = document.documentElement.scrollWidth > innerWidth ? ["the page scrolls sideways"] : [];
@@ -18,7 +18,7 @@ const LAYOUT_PROBLEMS = `(() => {
     const { right, width, height } = element.getBoundingClientRect();
     const name = element.tagName + " " + element.textContent.slice(0, 40);
     if (right > innerWidth + 1) problems.push(name + " is cut off");
-    const least = element.matches("button, input, select, summary, nav a, .tabs a") ? 44 : element.matches("a") ? 32 : 0;
+    const least = element.matches("button, input, select, summary, nav a, .tabs a") ? 44 : element.matches("a:not(.sentence *)") ? 32 : 0;
     if (Math.min(width, height) < least - 0.5) problems.push(name + " is " + width + " by " + height);
   }
   return problems;

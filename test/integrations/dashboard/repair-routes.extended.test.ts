@@ -67,11 +67,11 @@ test("a reader can inspect and preview, but change nothing", { skip: missing(ETC
     await ann(route, input);
     await assert.rejects(bob(route, input), { status: 403 }, route);
   }
-  const changeMatchingTasks = { type: "order", tasks: [{ id: "1", ...WAITING }], operation: "remove" };
+  const changeTasks = { type: "order", tasks: [{ id: "1", ...WAITING }], operation: "remove" };
   for (const [route, input] of Object.entries({
     rewindTask: { ...REWIND, ...(await ann("previewRewind", REWIND)) },
     wakeTask: { ...TASK, ...WAITING },
-    changeMatchingTasks,
+    changeTasks,
   }))
     await assert.rejects(ann(route, input), { status: 403 }, route);
   assert.equal((await ann("getTask", TASK)).stage, "suspended");
@@ -81,12 +81,14 @@ test("a bulk action skips the tasks that no longer match", async () => {
   await using d = await startDashboard();
   await addOrder(d.q);
   const change = (operation, filter) =>
-    d.call("changeMatchingTasks", {
-      type: "order",
-      tasks: ["1", "gone"].map((id) => ({ id, ...WAITING })),
-      operation,
-      ...filter,
-    });
+    d
+      .call("changeTasks", {
+        type: "order",
+        tasks: ["1", "gone"].map((id) => ({ id, ...WAITING })),
+        operation,
+        ...filter,
+      })
+      .then(({ changed }) => changed);
   for (const operation of ["wake", "cancel", "remove"])
     for (const filter of [{ stage: "ready" }, { key: "k" }, { step: "charge" }, { prefix: "2" }])
       assert.equal(await change(operation, filter), 0);
@@ -117,5 +119,5 @@ test("the outputs of a failed task are paged, and it is retried by a filter", as
     operation: "retry",
     finishedFrom: Date.now() - 3_600_000,
   };
-  assert.equal(await d.call("changeMatchingTasks", retry), 1);
+  assert.equal((await d.call("changeTasks", retry)).changed, 1);
 });

@@ -100,7 +100,7 @@ describe("finding and repairing tasks in the browser", { skip: missing(CHROMIUM)
     await see(/Stopped\. Found \d+ tasks among the first/);
     assert.equal(await button(/^Cancel \d/).count(), 0);
     await button("Count all matches").click();
-    await stopAtFirst("changeMatchingTasks");
+    await stopAtFirst("changeTasks");
     await confirm("Cancel 260 tasks");
     await see("Stopped. Cancelled 50 of 260 tasks.");
     await button("Count all matches").click();

@@ -65,7 +65,7 @@ describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM
       await d.q.tasks.type("charge").handle("2").remove();
     });
     await see("Retried 2 tasks. 1 of 3 did not succeed");
-    assert.match(await page.locator(".selection-report li").innerText(), /^2: ./);
+    assert.match(await page.locator(".selection-report li").innerText(), /^2: it no longer exists/);
     assert.deepEqual(await states("charge"), ["waiting", "waiting", "failed", "waiting"]);
   });
 
@@ -147,7 +147,7 @@ describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM
     await select("this page");
     await page.route("**/settleDeadLetter", (route) => route.abort(), { times: 1 });
     await act("Drop selected");
-    await see("Not attempted.");
+    await see("not attempted");
     await act("Replay selected", () => see("Deliver 2 dead letters again?"));
     await see("No dead letters");
   });

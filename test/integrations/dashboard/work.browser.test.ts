@@ -250,14 +250,14 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     assert.equal(await type.isPaused(), true);
     await confirm("Remove all failed", "Cancel");
     await confirm("Retry all failed");
-    await toast("Retried 2 tasks");
+    await toast("Retried 2 of 2 tasks");
     await confirm("Cancel task", "Cancel task", page.getByRole("row", { name: "a1" }));
     await toast("Requested cancellation of a1");
     await visit("tasks", "Failed tasks", { type: "bulk", state: "failed" });
     await confirm("Remove", "Remove", page.getByRole("row", { name: "b1" }));
     await toast("Removed b1");
     await confirm("Remove all failed");
-    await toast("Removed 1 task");
+    await toast("Removed 1 of 1 task");
     assert.partialDeepStrictEqual(await type.counts(), { waiting: 1, cancelled: 1, failed: 0 });
     await visit("tasks", "Cancelled tasks", { type: "bulk", state: "cancelled" });
     await confirm("Remove");

@@ -1,5 +1,5 @@
 /** Counts and changes tasks through the dashboard's routes, as its page does. */
-import { changeMatchingTasks, findTasks, getTaskLinks } from "../../../src/dashboard/server/routes/task-matches.ts";
+import { changeTasks, findTasks, getTaskLinks } from "../../../src/dashboard/server/routes/task-matches.ts";
 import { batchesFor } from "../../../src/shared/task-order/batches.ts";
 
 /** The batches are cut into pieces of two, so that a small selection depends on their order too. */
@@ -12,7 +12,7 @@ export async function fromDashboard(q, types: readonly string[], operation, filt
   for (const tasks of await batchesFor((request) => getTaskLinks.run(request, context), operation, found)) {
     const [{ type }] = tasks;
     while (tasks.length > 0)
-      count += await changeMatchingTasks.run({ ...filter, type, tasks: tasks.splice(0, 2), operation }, context);
+      count += (await changeTasks.run({ ...filter, type, tasks: tasks.splice(0, 2), operation }, context)).changed;
   }
   return count;
 }

@@ -1,7 +1,7 @@
 /** `retryFailed()` runs a failed child only while that is of use to its parent. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { changeMatchingTasks, findTasks } from "../../../src/dashboard/server/routes/task-matches.ts";
+import { changeTasks, findTasks } from "../../../src/dashboard/server/routes/task-matches.ts";
 import { never, setUpHandler } from "../handler-fixture.ts";
 
 const ignore = () => undefined;
@@ -97,16 +97,16 @@ test("skipped children share one warning, do not count toward the limit, and tak
 });
 
 test("the dashboard's retry of counted tasks skips the same children", async () => {
-  const { q, run, world, charge, state, warnings } = await scene((task, child) =>
+  const { q, run, world, charge, state } = await scene((task, child) =>
     Promise.allSettled([called(task, child), called(task, child), spawned(task, child)]),
   );
   const context = { q, call: { signal: new AbortController().signal, timeoutMs: 60_000 } };
   const { type } = charge.childType.typeContext;
   const { tasks } = await run(findTasks.run({ type }, context));
-  const retried = await run(changeMatchingTasks.run({ type, tasks, operation: "retry" }, context));
+  const { changed, skipped } = await run(changeTasks.run({ type, tasks, operation: "retry" }, context));
   await world.advance(2_000);
-  assert.deepEqual([tasks.length, retried, state.charges], [3, 1, 1]);
-  assert.match(warnings().at(-1), /2 failed children were not retried/);
+  assert.deepEqual([tasks.length, changed, skipped.length, state.charges], [3, 1, 2, 1]);
+  for (const { reason } of skipped) assert.match(reason, /its parent .* is done/);
 });
 
 test("the failed cleanup of a cancelled parent's child is retried", async () => {

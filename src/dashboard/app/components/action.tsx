@@ -1,6 +1,6 @@
 import { createContext, type MouseEvent, type ReactNode, use, useState } from "react";
 import { describeFailure, messageOf } from "../api.ts";
-import { Ask } from "./confirmation.tsx";
+import { Ask, type Choice } from "./confirmation.tsx";
 import { discardSecondClick } from "./double-click.ts";
 import { ShowToast } from "./toast.tsx";
 
@@ -16,7 +16,9 @@ export interface Change<T> {
   readonly confirm?: ReactNode;
   /** Requests the rest of the question, such as what else the change affects. */
   readonly consequences?: (() => Promise<string>) | undefined;
-  readonly run: () => Promise<T>;
+  /** What the dialog also asks. `run` gets the value of the selected option. */
+  readonly choice?: Choice | undefined;
+  readonly run: (chosen?: string) => Promise<T>;
   readonly done?: string | ((result: T) => string);
 }
 
@@ -39,11 +41,11 @@ export function Action<T>(props: ActionProps<T>): ReactNode {
   const [showToast, ask] = [use(ShowToast), use(Ask)];
   if (useReadOnly()) return null;
 
-  const perform = async ({ run, done, label }: ButtonProps & Change<T>): Promise<void> => {
+  const perform = async ({ run, done, label }: ButtonProps & Change<T>, chosen?: string): Promise<void> => {
     showToast(undefined);
     setBusy(true);
     try {
-      const result = await run();
+      const result = await run(chosen);
       if (done !== undefined) showToast({ tone: "good", text: typeof done === "string" ? done : done(result) });
     } catch (error) {
       showToast({ tone: "bad", text: `${label}: ${describeFailure(error)}` });
@@ -67,7 +69,8 @@ export function Action<T>(props: ActionProps<T>): ReactNode {
               {await action.consequences?.()}
             </>
           ),
-          onConfirm: () => void perform(action),
+          choice: action.choice,
+          onConfirm: (chosen) => void perform(action, chosen),
         });
     } catch (error) {
       showToast({ tone: "bad", text: `${props.label}: ${messageOf(error)}` });

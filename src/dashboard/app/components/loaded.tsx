@@ -36,7 +36,8 @@ export function Loaded<T>({
           )}
           {error.message.includes("etcdserver: permission denied") && (
             <div>
-              A list needs read permission on its whole prefix. <a href={href("keys")}>Keys</a> shows what you may read.
+              Your role may not read all the keys that this page needs. <a href={href("keys")}>Keys</a> shows what you
+              may read.
             </div>
           )}
         </Notice>
@@ -44,6 +45,11 @@ export function Loaded<T>({
       {data !== undefined && children(data)}
     </>
   );
+}
+
+/** Heads a list of which the user may read only a part. */
+export function OnlyReadable(): ReactNode {
+  return <p className="table-note muted">What your role may not read is left out.</p>;
 }
 
 function headline({ status, isDisconnected }: ApiError): string {

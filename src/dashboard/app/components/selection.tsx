@@ -1,8 +1,9 @@
-/** Selects rows of a table, and applies an action to each of them. */
+/** Selects rows of a table, and applies an action to them. */
 import { type ReactNode, useState } from "react";
-import { ApiError, describeFailure, refresh } from "../api.ts";
+import { refresh } from "../api.ts";
 import { Action, useReadOnly } from "./action.tsx";
-import { Notice } from "./content.tsx";
+import { describeRest, FailureReport, type Outcome, type Skip } from "./bulk.tsx";
+import type { Choice } from "./confirmation.tsx";
 import { type Column, Table, type TableProps } from "./table.tsx";
 
 export interface RowAction<Row> {
@@ -12,9 +13,8 @@ export interface RowAction<Row> {
   readonly confirm: (count: number, rows: readonly Row[]) => string;
   readonly consequences?: (rows: readonly Row[]) => Promise<string>;
   readonly done: (count: number) => string;
-  /** Returns the rows in the order in which `run` gets them; default: that of the table. */
-  readonly order?: (rows: readonly Row[]) => Promise<readonly Row[]>;
-  readonly run: (row: Row) => Promise<unknown>;
+  readonly choice?: (rows: readonly Row[]) => Choice | undefined;
+  readonly run: (rows: readonly Row[], chosen?: string) => Promise<Outcome<Row>>;
 }
 
 /** The rows as they were when they were ticked, which is what an action applies to. */
@@ -33,27 +33,6 @@ interface SelectableProps<Row> extends TableProps<Row> {
   readonly actions: readonly RowAction<Row>[];
 }
 
-const CHANGED = "It has changed since it was selected, or no longer exists.";
-
-/** Returns the reason for each row that failed. It handles one row at a time, so that replayed messages keep their order. */
-async function applyToEach<Row>(given: readonly Row[], { order, run }: RowAction<Row>): Promise<Map<Row, string>> {
-  const rows = (await order?.(given)) ?? given;
-  const failures = new Map<Row, string>();
-  for (const [at, row] of rows.entries()) {
-    try {
-      await run(row);
-    } catch (error) {
-      const isChanged = error instanceof ApiError && (error.status === 404 || error.code === "CONFLICT");
-      failures.set(row, isChanged ? CHANGED : describeFailure(error));
-      if (!(error instanceof ApiError && error.isDisconnected)) continue;
-      // Each further row would wait for its own timeout.
-      for (const skipped of rows.slice(at + 1)) failures.set(skipped, "Not attempted.");
-      break;
-    }
-  }
-  return failures;
-}
-
 /**
  * A selected row that leaves the page stays at the end of the table, as it was ticked. In a read-only dashboard, it is a
  * plain table.
@@ -62,23 +41,27 @@ export function SelectableTable<Row>({ rowName, selection, actions, ...table }: 
   const { rows: pageRows, rowKey, columns } = table;
   const [ticked, select] = selection;
   const [isBusy, setBusy] = useState(false);
-  const [report, setReport] = useState<{ summary: string; failures: Map<Row, string> }>();
+  const [report, setReport] = useState<{ summary: string; failures: readonly Skip<Row>[] }>();
   if (useReadOnly()) return <Table {...table} />;
 
   const tickedAs = (row: Row): Row | undefined => ticked.find((each) => rowKey(each) === rowKey(row));
   const rows = [...pageRows, ...ticked.filter((each) => !pageRows.some((row) => rowKey(row) === rowKey(each)))];
   const selected = rows.flatMap((row) => tickedAs(row) ?? []);
 
-  const perform = async (action: RowAction<Row>, targets: readonly Row[]): Promise<number> => {
+  const offered = actions.filter(({ appliesTo }) => appliesTo === undefined || [...rows, ...selected].some(appliesTo));
+
+  const perform = async (action: RowAction<Row>, targets: readonly Row[], chosen?: string): Promise<string> => {
     setReport(undefined);
     setBusy(true);
-    const failures = await applyToEach(targets, action).finally(() => setBusy(false));
-    select(selected.filter((row) => !targets.includes(row) || (failures.has(row) && failures.get(row) !== CHANGED)));
+    const outcome = await action.run(targets, chosen).finally(() => setBusy(false));
+    const { failures } = outcome;
+    const refused = failures.filter(({ kind }) => kind === "refused").map(({ item }) => item);
+    select(selected.filter((row) => !targets.includes(row) || refused.includes(row)));
     refresh();
-    if (failures.size === 0) return targets.length;
-    const failed = `${failures.size} of ${targets.length} did not succeed`;
-    setReport({ summary: `${action.done(targets.length - failures.size)}. ${failed}:`, failures });
-    throw new Error(failed);
+    const summary = action.done(outcome.changed) + describeRest(outcome);
+    if (failures.length === 0) return summary;
+    setReport({ summary, failures });
+    throw new Error(summary);
   };
   const withCheckbox = (column: Column<Row>): Column<Row> => ({
     ...column,
@@ -103,20 +86,8 @@ export function SelectableTable<Row>({ rowName, selection, actions, ...table }: 
   return (
     <>
       {report && (
-        <div className="padded selection-report">
-          <Notice tone="bad">
-            {report.summary}
-            <ul>
-              {[...report.failures].map(([row, reason]) => (
-                <li key={rowKey(row)}>
-                  <span className="mono">{rowName(row)}</span>: {reason}
-                </li>
-              ))}
-            </ul>
-            <button type="button" onClick={() => setReport(undefined)}>
-              Dismiss
-            </button>
-          </Notice>
+        <div className="padded">
+          <FailureReport {...report} nameOf={rowName} onDismiss={() => setReport(undefined)} />
         </div>
       )}
       {rows.length > 0 && (
@@ -133,7 +104,7 @@ export function SelectableTable<Row>({ rowName, selection, actions, ...table }: 
           <span className="muted" aria-live="polite">
             {isBusy ? "Working. Keep this page open." : `${selected.length} selected`}
           </span>
-          {actions.map((action) => {
+          {offered.map((action) => {
             const targets = selected.filter((row) => action.appliesTo?.(row) ?? true);
             const others = selected.length - targets.length;
             const note = others > 0 ? ` It does not apply to ${others} of the ${selected.length} selected rows.` : "";
@@ -146,8 +117,9 @@ export function SelectableTable<Row>({ rowName, selection, actions, ...table }: 
                 whyDisabled={isBusy ? "" : "It applies to none of the selected rows."}
                 confirm={action.confirm(targets.length, targets) + note}
                 consequences={async () => (await action.consequences?.(targets)) ?? ""}
-                run={() => perform(action, targets)}
-                done={action.done}
+                choice={action.choice?.(targets)}
+                run={(chosen) => perform(action, targets, chosen)}
+                done={(summary) => summary}
               />
             );
           })}

@@ -22,7 +22,7 @@ import {
   usePager,
   useReadOnly,
 } from "../components/index.ts";
-import { KeyEditor, NewKeyForm } from "./key-forms.tsx";
+import { editedVersion, KeyEditor, NewKeyForm } from "./key-forms.tsx";
 import { ESCAPES, typedName } from "./key-names.ts";
 
 export function crumbsOf(key: string): Crumb[] {
@@ -35,7 +35,7 @@ export function crumbsOf(key: string): Crumb[] {
 
 export function KeyDetail({ name, revision }: { name: string; revision: number }): ReactNode {
   const live = useLive("getKey", { key: name, revision });
-  const [edited, setEdited] = useState<KeyVersion>();
+  const [edited, setEdited] = useState(() => editedVersion(name));
   const readOnly = useReadOnly();
   const current = revision === 0 ? live.data : undefined;
   return (

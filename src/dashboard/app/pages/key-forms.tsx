@@ -1,8 +1,19 @@
 /** The forms that create and edit a key. They store their text as it is, unless the user asks for escapes. */
-import { type ReactNode, useState } from "react";
+import type { ReactNode } from "react";
 import type { Input, Output } from "../../server/protocol.ts";
 import type { KeyVersion } from "../../server/routes/keys.ts";
-import { Action, Checkbox, Code, FormCard, Notice, navigate, post, useDraft, useLive } from "../components/index.ts";
+import {
+  Action,
+  Checkbox,
+  Code,
+  draftOf,
+  FormCard,
+  Notice,
+  navigate,
+  post,
+  useDraft,
+  useLive,
+} from "../components/index.ts";
 import { ESCAPES, escapedName, typedName } from "./key-names.ts";
 
 type Value = Pick<KeyVersion, "value" | "escaped">;
@@ -97,6 +108,18 @@ function leaseWarning({ lease }: KeyVersion, latest: KeyVersion | null): string 
   return `The key is now attached to the lease ${latest.lease}. Your value is deleted when that lease expires.`;
 }
 
+interface Edit extends Value {
+  /** The version at the start of the edit. */
+  readonly original: KeyVersion;
+  /** The revision that a save replaces. */
+  readonly revision: number;
+}
+
+/** Returns the version on which an unsaved edit of the key began. */
+export function editedVersion(name: string): KeyVersion | undefined {
+  return draftOf<Edit>(`key ${name}`)?.original;
+}
+
 export function KeyEditor({
   name,
   original,
@@ -106,13 +129,15 @@ export function KeyEditor({
   original: KeyVersion;
   onClose: () => void;
 }): ReactNode {
-  const { value, escaped } = original;
-  const [draft, setDraft, discard] = useDraft<Value>(`key ${original.revision} ${name}`, () => ({ value, escaped }));
+  const [edit, setEdit, discard] = useDraft<Edit>(`key ${name}`, () => {
+    const { value, escaped, revision } = original;
+    return { value, escaped, revision, original };
+  });
+  const { original: _, revision, ...draft } = edit;
   const close = (): void => {
     discard();
     onClose();
   };
-  const [revision, setRevision] = useState(original.revision);
   // The page below may show an old revision.
   const { data: latest = original } = useLive("getKey", { key: name, revision: 0 });
   const latestRevision = latest?.revision ?? 0;
@@ -124,13 +149,13 @@ export function KeyEditor({
           The key changed after you started editing.{" "}
           {latest === null ? "It was deleted." : `Compare your draft with its value at revision ${latest.revision}:`}
           {latest && <Code>{latest.value}</Code>}{" "}
-          <button type="button" onClick={() => setRevision(latestRevision)}>
+          <button type="button" onClick={() => setEdit({ ...edit, revision: latestRevision })}>
             Keep my draft
           </button>
         </Notice>
       )}
       {warning && <Notice tone="warn">{warning}</Notice>}
-      <ValueFields draft={draft} autoFocus onChange={setDraft} />
+      <ValueFields draft={draft} autoFocus onChange={(value) => setEdit({ ...edit, ...value })} />
       <div className="row">
         <Action
           label="Save"

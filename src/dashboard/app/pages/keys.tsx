@@ -22,6 +22,14 @@ import { ESCAPES, escapedName, typedName } from "./key-names.ts";
 
 export function KeysPage(): ReactNode {
   const { key, revision, create, prefix = "" } = useParams();
+  if (key !== undefined && !/^\d*$/.test(revision ?? ""))
+    return (
+      <Page title={formatName(key)} crumbs={crumbsOf(key)}>
+        <Notice tone="bad">
+          The revision "{revision}" is not a whole number. <a href={href("keys", { key })}>Show the latest</a>
+        </Notice>
+      </Page>
+    );
   if (key !== undefined) return <KeyDetail key={key} name={key} revision={Number(revision ?? 0)} />;
   return create === undefined ? <KeyList prefix={prefix} /> : <NewKey prefix={create} />;
 }

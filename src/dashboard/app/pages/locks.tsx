@@ -10,6 +10,7 @@ import {
   Loaded,
   Name,
   navigate,
+  OnlyReadable,
   Page,
   Pager,
   Search,
@@ -70,8 +71,9 @@ function LockList({ kind }: { kind: LockKind }): ReactNode {
         />
       )}
       <Loaded live={live}>
-        {({ rows, next }) => (
+        {({ rows, next, isPartial }) => (
           <Card>
+            {isPartial && <OnlyReadable />}
             <Table
               label={plural}
               rows={rows.map((row) => ({ ...row, first: row.claims.find(({ holds }) => holds) }))}

@@ -50,7 +50,10 @@ export function OverviewPage(): ReactNode {
               <UsageCards usage={data} />
             </>
           ) : (
-            work.data?.denied === null && !hasWork(work.data) && <Unused cluster={status} />
+            work.data?.denied === null &&
+            !hasWork(work.data) && (
+              <Unused cluster={status} unusedAt={Math.min(usage.receivedAt ?? 0, work.receivedAt ?? 0)} />
+            )
           )
         }
       </Loaded>

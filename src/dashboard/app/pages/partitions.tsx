@@ -7,6 +7,7 @@ import {
   href,
   Loaded,
   navigate,
+  OnlyReadable,
   Page,
   Pager,
   Search,
@@ -34,8 +35,9 @@ function SetList({ prefix }: { prefix: string | undefined }): ReactNode {
       }
     >
       <Loaded live={live}>
-        {({ rows, next }) => (
+        {({ rows, next, isPartial }) => (
           <Card>
+            {isPartial && <OnlyReadable />}
             <Table
               label="Partitions"
               rows={rows.flatMap(({ partitions }) => partitions ?? [])}
@@ -73,10 +75,10 @@ function SetList({ prefix }: { prefix: string | undefined }): ReactNode {
 
 function Owners({ name }: { name: string }): ReactNode {
   const pager = usePager<number>(name);
-  const { data, error } = useLive("getLock", { kind: "partitions", name, offset: pager.cursor });
+  const live = useLive("getLock", { kind: "partitions", name, offset: pager.cursor });
   return (
     <Page title={name} crumbs={[{ label: "Partitions", href: href("partitions") }]}>
-      <Loaded live={{ data: data?.partitions, error }}>
+      <Loaded live={{ ...live, data: live.data?.partitions }}>
         {({ count, unowned, failing = 0, members, page }) => (
           <>
             <Stats>

@@ -9,6 +9,7 @@ import {
   Loaded,
   Notice,
   navigate,
+  OnlyReadable,
   Page,
   Pager,
   Search,
@@ -37,8 +38,9 @@ function ServiceList({ prefix }: { prefix: string | undefined }): ReactNode {
       }
     >
       <Loaded live={live}>
-        {({ rows, next, missing }) => (
+        {({ rows, next, missing, isPartial }) => (
           <Card>
+            {isPartial && <OnlyReadable />}
             <Table
               label="Services"
               rows={[...missing.map((service) => ({ ...service, instances: 0, up: 0, zones: [], tags: [] })), ...rows]}

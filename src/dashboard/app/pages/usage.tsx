@@ -1,9 +1,10 @@
 /** The overview's summary of what the store is used for. It leaves out what is unused. */
-import type { ReactNode } from "react";
+import { type ReactNode, useEffect, useState } from "react";
 import type { ClusterView } from "../../../incidents/cluster.ts";
 import type { HolderSummary } from "../../server/routes/lock-survey.ts";
 import type { Overview } from "../../server/routes/overview.ts";
 import type { Section, Usage } from "../../server/routes/usage.ts";
+import { refresh } from "../api.ts";
 import {
   Badge,
   Card,
@@ -217,10 +218,18 @@ function Summary<Row extends { name: string; kind?: string }>({
 }
 
 /** For a store in which the overview has found nothing to show. */
-export function Unused({ cluster }: { cluster: ClusterView | undefined }): ReactNode {
+/** @param unusedAt when the store was last found unused */
+export function Unused({ cluster, unusedAt }: { cluster: ClusterView | undefined; unusedAt: number }): ReactNode {
   const { data } = useLive("listKeys", {}, 5_000);
-  if (data === undefined) return null;
-  if (data.rows.length > 0)
+  const hasKeys = data !== undefined && data.rows.length > 0;
+  // The keys may be those of a program that has just started, so the page reads again before it says otherwise.
+  const [keysSeenAt, setKeysSeenAt] = useState(Number.POSITIVE_INFINITY);
+  useEffect(() => {
+    setKeysSeenAt(hasKeys ? Date.now() : Number.POSITIVE_INFINITY);
+    if (hasKeys) refresh();
+  }, [hasKeys]);
+  if (data === undefined || (hasKeys && unusedAt <= keysSeenAt)) return null;
+  if (hasKeys)
     return (
       <Card title="Nothing is running" padded>
         <div className="unused">

@@ -3,7 +3,7 @@
 import type { TaskReference, TaskState } from "../../../index.ts";
 import { required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { isAsShown, readVersion } from "../../../work/operations.ts";
+import { isAsShown, readAbandonment, readVersion } from "../../../work/operations.ts";
 import { changed, type Guard } from "../route.ts";
 
 export interface AsOf {
@@ -28,6 +28,21 @@ function hasMoved({ id, state }: ShownTask): string {
 
 export const taskIsAsShown: Guard<ShownTask> = async (shown, context) =>
   isAsShown(await readVersion(shown, context), shown) ? undefined : hasMoved(shown);
+
+/** The reason that a dialog has given why a failed child's parent has no use for its retry. */
+export interface ShownAbandonment {
+  readonly abandoned?: string | undefined;
+}
+
+export const ABANDONMENT: Spec<ShownAbandonment> = { abandoned: is.text };
+
+export const isAbandonmentShown: Guard<TaskReference & ShownAbandonment> = async (shown, context) => {
+  const reason = shown.abandoned === undefined ? await readAbandonment(shown, context) : undefined;
+  return reason && `the work of task "${shown.id}" may have been replaced or undone, because ${reason}`;
+};
+
+export const mayRunAgain: Guard<ShownTask & ShownAbandonment> = async (shown, context) =>
+  (await taskIsAsShown(shown, context)) ?? (await isAbandonmentShown(shown, context));
 
 /** For an action on the delay or wait that was shown. */
 export const taskHasNotRun: Guard<ShownTask> = async (shown, context) =>

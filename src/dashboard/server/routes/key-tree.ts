@@ -1,4 +1,6 @@
 /** Lists one level of the keyspace, skipping over the keys in each folder. */
+import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
+import { readableNames } from "../../../client/kv/list-names.ts";
 import type { Entry } from "../../../index.ts";
 import type { Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
@@ -16,6 +18,8 @@ export const LISTING: Spec<Listing> = { prefix: is.text, cursor: is.text };
 export interface Paged<Row> {
   readonly rows: readonly Row[];
   readonly next: string | null;
+  /** Set if the user may not read the whole list, and gets the part that its roles allow. */
+  readonly isPartial?: true;
 }
 
 interface Child {
@@ -67,10 +71,32 @@ export async function children(
 export async function namedObjects<Row>(
   context: Context,
   kind: string,
-  { prefix = "", cursor }: Listing,
+  listing: Listing,
   describe: (name: string) => Promise<Row>,
 ): Promise<Paged<Row>> {
+  const page = await allNames(context, kind, listing).catch((error: unknown) => {
+    if (!hasCode(error, "PERMISSION_DENIED")) throw error;
+    return permittedNames(context, kind, listing);
+  });
+  return { ...page, rows: await Promise.all(page.rows.filter((name) => name !== "").map(describe)) };
+}
+
+async function allNames(context: Context, kind: string, { prefix = "", cursor }: Listing): Promise<Paged<string>> {
   const { rows, next } = await children(context, Buffer.from(`${kind}/${prefix}`), "//", cursor);
   const names = rows.filter(({ entry }) => entry === null).map(({ key }) => key.toString().slice(kind.length + 1, -2));
-  return { rows: await Promise.all(names.filter((name) => name !== "").map(describe)), next };
+  return { rows: names, next };
+}
+
+/** Its cursor is an offset. */
+async function permittedNames(
+  { q, call }: Context,
+  kind: string,
+  { prefix = "", cursor }: Listing,
+): Promise<Paged<string>> {
+  using ctx = new OperationContext(q.store.clock, call);
+  const [offset, names] = [Number(cursor) || 0, [] as string[]];
+  const end = offset + PAGE_SIZE;
+  for await (const name of readableNames(q.store, kind, ctx))
+    if (name.startsWith(prefix) && names.push(name) > end) break;
+  return { rows: names.slice(offset, end), next: names.length > end ? String(end) : null, isPartial: true };
 }

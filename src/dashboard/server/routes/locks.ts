@@ -32,8 +32,8 @@ export const listLocks: Query<Listing & { kind: LockKind | "partitions" }, Paged
   { ...LISTING, kind: KIND },
   async ({ kind, ...listing }, context) => {
     if (kind === "partitions") {
-      const { rows, next } = await partitionSets(listing, context);
-      return { rows: rows.map(viewOfPartitions), next };
+      const page = await partitionSets(listing, context);
+      return { ...page, rows: page.rows.map(viewOfPartitions) };
     }
     return await namedObjects(context, kind, listing, async (name) =>
       viewOf(name, await claimsOf(kind, name, context), 1),

@@ -26,10 +26,8 @@ const PAGE_SIZE = 64;
 
 export async function partitionSets(listing: Listing, context: Context): Promise<Paged<PartitionsView>> {
   const { q, call } = context;
-  const { rows, next } = await namedObjects(context, "partitions", listing, (name) =>
-    readOwnership(q.store, name, call),
-  );
-  return { rows: rows.filter((row) => row !== null).map(summaryOf), next };
+  const page = await namedObjects(context, "partitions", listing, (name) => readOwnership(q.store, name, call));
+  return { ...page, rows: page.rows.filter((row) => row !== null).map(summaryOf) };
 }
 
 export function summaryOf({ failures, ...counts }: Ownership): PartitionsView {

@@ -1,17 +1,22 @@
-/** Defines the routes that pause and resume task types, and submit or change tasks. */
+/** Defines the routes that pause and resume task types, and submit or change one task. */
 import { isDeepStrictEqual } from "node:util";
 import { parseInput } from "../../../client/kv/standard-schema.ts";
 import type { TaskReference } from "../../../index.ts";
-import { required, type Spec } from "../../../shared/arguments/check.ts";
+import { required } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
-import { changeFailed, readVersion, revisionOfType } from "../../../work/operations.ts";
-import { AS_BUTTONS } from "../advice.ts";
 import { typeToWrite } from "../encryption.ts";
 import { HttpError } from "../http.ts";
-import { type Action, action, type Context, IN_THE_WRITE, type Query, query } from "../route.ts";
-import { AS_OF, type AsOf, requireDone, type ShownTask, taskHasNotRun, taskIsAsShown } from "./as-shown.ts";
+import { type Action, action, IN_THE_WRITE } from "../route.ts";
+import {
+  ABANDONMENT,
+  mayRunAgain,
+  requireDone,
+  type ShownAbandonment,
+  type ShownTask,
+  taskHasNotRun,
+  taskIsAsShown,
+} from "./as-shown.ts";
 import { PAUSE_CHANGE, type PauseChange, pauseDifference } from "./pauses.ts";
-import { FILTER_FIELDS, type FilterFields, filterOf } from "./task-filter.ts";
 import { parseValue, SHOWN_TASK, TASK } from "./task-steps.ts";
 
 /**
@@ -62,40 +67,27 @@ export const setTaskTypePaused: Action<{ type: string } & PauseChange, null> = a
   },
 );
 
-interface TaskChange extends ShownTask {
+interface TaskChange extends ShownTask, ShownAbandonment {
   readonly operation: "retry" | "remove" | "cancel";
   readonly keepSteps?: boolean;
   readonly keepCheckpoint?: boolean | undefined;
-  /** For the cancellation of several tasks, in which a parent cancels its children before their turn. */
-  readonly mayBeCancelled?: boolean;
-}
-
-async function isCancelledSince(change: TaskChange, context: Context): Promise<boolean> {
-  if (change.mayBeCancelled !== true) return false;
-  const { state, createdAt } = await readVersion(change, context);
-  return state === "cancelled" && createdAt <= change.asOf;
 }
 
 export const changeTask: Action<TaskChange, null> = action(
   {
     ...SHOWN_TASK,
+    ...ABANDONMENT,
     operation: required(is.oneOf("retry", "remove", "cancel")),
     keepSteps: is.exactBoolean,
     keepCheckpoint: is.exactBoolean,
-    mayBeCancelled: is.exactBoolean,
   },
-  async (change, context) => {
-    const difference = await taskIsAsShown(change, context);
-    return difference !== undefined && (await isCancelledSince(change, context)) ? undefined : difference;
-  },
-  async (change, context) => {
-    const [{ type, id, state, operation, keepSteps = false }, { q, call }] = [change, context];
+  (change, context) => (change.operation === "retry" ? mayRunAgain : taskIsAsShown)(change, context),
+  async (change, { q, call }) => {
+    const { type, id, state, operation, keepSteps = false, keepCheckpoint } = change;
     const handle = q.tasks.type(type).handle(id);
     if (operation !== "remove") {
-      const { keepCheckpoint } = change;
       const choice = operation === "retry" && keepCheckpoint !== undefined && { keepCheckpoint };
-      const isDone = await handle[operation]({ ...call, keepSteps, ...choice });
-      return requireDone(change, isDone || (await isCancelledSince(change, context)));
+      return requireDone(change, await handle[operation]({ ...call, keepSteps, ...choice }));
     }
     const isFinished = state === "done" || state === "failed" || state === "cancelled";
     return requireDone(change, isFinished && (await handle.remove({ ...call, state })));
@@ -113,38 +105,4 @@ export const cancelDescendants: Action<ShownTask, null> = action(
       .cancel({ ...call, allDescendants: true });
     return null;
   },
-);
-
-/** The filter's `state` and `stage` can only be `failed`. */
-type FailedTasks = FilterFields & { readonly type: string };
-
-const FAILED_TASKS: Spec<FailedTasks> = { ...FILTER_FIELDS, type: required(is.text) };
-
-/** The revision is read first, so that every task that an action then changes was counted. */
-export const countFailedTasks: Query<FailedTasks, AsOf & { count: number }> = query(
-  FAILED_TASKS,
-  async ({ type, ...fields }, context) => ({
-    asOf: await revisionOfType(type, context),
-    count: await context.q.tasks.type(type).count({ ...filterOf(fields), ...context.call, state: "failed" }),
-  }),
-);
-
-export const retryFailedTasks: Action<
-  FailedTasks & AsOf & { keepSteps?: boolean; keepCheckpoint?: boolean | undefined },
-  number
-> = action(
-  { ...FAILED_TASKS, ...AS_OF, keepSteps: is.exactBoolean, keepCheckpoint: is.exactBoolean },
-  IN_THE_WRITE,
-  ({ type, asOf, keepSteps = false, keepCheckpoint, ...fields }, context) =>
-    changeFailed(
-      { type, operation: "retry", filter: filterOf(fields), asOf, keepSteps, keepCheckpoint, say: AS_BUTTONS },
-      context,
-    ),
-);
-
-export const removeFailedTasks: Action<FailedTasks & AsOf, number> = action(
-  { ...FAILED_TASKS, ...AS_OF },
-  IN_THE_WRITE,
-  ({ type, asOf, ...fields }, context) =>
-    changeFailed({ type, operation: "remove", filter: filterOf(fields), asOf, say: AS_BUTTONS }, context),
 );

@@ -9,6 +9,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import type { LinkKind, TaskLinks } from "../../../shared/task-order/rounds.ts";
 import {
   type BulkOperation,
+  type BulkOutcome,
   changeShown,
   countFiltered,
   type FilteredCounts,
@@ -62,8 +63,8 @@ export const getTaskLinks: Query<{ kind: LinkKind; type: string; ids: readonly s
     readShownLinks,
   );
 
-/** Returns the number of changed tasks. It skips those that no longer match, or are not as they were counted. */
-export const changeMatchingTasks: Action<
+/** The route of every bulk action: on selected rows, on counted matches and on all failed tasks. */
+export const changeTasks: Action<
   FilterFields & {
     type: string;
     tasks: readonly Counted[];
@@ -71,7 +72,7 @@ export const changeMatchingTasks: Action<
     keepSteps?: boolean;
     keepCheckpoint?: boolean | undefined;
   },
-  number
+  BulkOutcome
 > = action(
   {
     ...FILTER_FIELDS,

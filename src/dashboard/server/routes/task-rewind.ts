@@ -4,9 +4,19 @@ import type { TaskRewindOptions, TaskRewindResult } from "../../../index.ts";
 import { required, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { dryRunResult } from "../../../work/inputs.ts";
-import { revisionOfType, tasksToShow } from "../../../work/operations.ts";
+import { readAbandonment, revisionOfType, tasksToShow } from "../../../work/operations.ts";
 import { type Action, action, type Context, type Guard, type Query, query } from "../route.ts";
-import { AS_OF, type AsOf, isSameTask, requireDone, type ShownTask, taskHasNotRun } from "./as-shown.ts";
+import {
+  ABANDONMENT,
+  AS_OF,
+  type AsOf,
+  isAbandonmentShown,
+  isSameTask,
+  requireDone,
+  type ShownAbandonment,
+  type ShownTask,
+  taskHasNotRun,
+} from "./as-shown.ts";
 import { SHOWN_TASK, STEP, type StepReference } from "./task-steps.ts";
 
 interface Rewind extends StepReference {
@@ -17,7 +27,7 @@ interface Rewind extends StepReference {
 }
 
 /** What the dialog has shown. */
-export interface RewindPreview extends AsOf {
+export interface RewindPreview extends AsOf, ShownAbandonment {
   readonly expected: TaskRewindResult;
   /** How many other rewinds the task has had. After one, it can be back at the same steps. */
   readonly rewinds: number;
@@ -51,6 +61,7 @@ async function countOtherRewinds({ type, id, rewindId }: Rewind, context: Contex
 export const previewRewind: Query<Rewind, RewindPreview> = query(REWIND, async (input, context) => ({
   asOf: await revisionOfType(input.type, context),
   rewinds: await countOtherRewinds(input, context),
+  abandoned: await readAbandonment(input, context),
   expected: await rewind(input, context, { dryRun: true }),
 }));
 
@@ -58,13 +69,14 @@ export const previewRewind: Query<Rewind, RewindPreview> = query(REWIND, async (
 const isNotRewound: Guard<Rewind & RewindPreview> = async (shown, context) =>
   (await countOtherRewinds(shown, context)) > shown.rewinds
     ? `task "${shown.id}" was rewound since it was shown`
-    : await isSameTask(shown, context);
+    : ((await isSameTask(shown, context)) ?? (await isAbandonmentShown(shown, context)));
 
 /** With `includesLater`, the rewind also affects what the task has done since the preview. */
 export const rewindTask: Action<Rewind & RewindPreview & { includesLater?: boolean }, TaskRewindResult> = action(
   {
     ...REWIND,
     ...AS_OF,
+    ...ABANDONMENT,
     expected: required(dryRunResult),
     rewinds: required(is.integer(0)),
     includesLater: is.exactBoolean,

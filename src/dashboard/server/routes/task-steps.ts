@@ -7,7 +7,15 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { readStep } from "../../../work/operations.ts";
 import { HttpError } from "../http.ts";
 import { type Action, action, type Query, query } from "../route.ts";
-import { requireDone, SHOWN, type Shown, type ShownTask, taskIsAsShown } from "./as-shown.ts";
+import {
+  ABANDONMENT,
+  mayRunAgain,
+  requireDone,
+  SHOWN,
+  type Shown,
+  type ShownAbandonment,
+  type ShownTask,
+} from "./as-shown.ts";
 import { type Payload, previewJson } from "./payload.ts";
 
 export interface StepRow extends Omit<TaskStep, "result"> {
@@ -72,9 +80,9 @@ export function timelineView({ steps = [], pendingMessages = [] }: TaskTimeline,
   };
 }
 
-export const retryTaskFrom: Action<StepReference & Shown, null> = action(
-  { ...STEP, ...SHOWN },
-  taskIsAsShown,
+export const retryTaskFrom: Action<StepReference & Shown & ShownAbandonment, null> = action(
+  { ...STEP, ...SHOWN, ...ABANDONMENT },
+  mayRunAgain,
   async ({ kind, name, occurrence, ...task }, { q, call }) =>
     requireDone(
       task,

@@ -5,6 +5,7 @@ import { listNames } from "../../../client/kv/list-names.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../client/kv/multi-read.ts";
 import { type Outcomes, readOutcomes } from "../../../incidents/outcomes.ts";
 import { surveyServices } from "../../../incidents/service-survey.ts";
+import { findStuckSagas } from "../../../incidents/stuck-sagas.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import { REALM_KEY } from "../../../transactions/coordinator/records.ts";
 import type { Context } from "../route.ts";
@@ -31,7 +32,6 @@ export interface SagaSummary {
   readonly kind: "saga" | "tcc";
   readonly name: string;
   readonly inProgress: number;
-  /** Leaves out those that only lack a matching definition. */
   readonly stuck: number;
   readonly isLowerBound: boolean;
 }
@@ -112,7 +112,8 @@ async function readPartitions({ q, call }: Context): Promise<Usage["partitions"]
   };
 }
 
-async function readSagas({ q: { store }, call }: Context): Promise<Usage["sagas"]> {
+async function readSagas(context: Context): Promise<Usage["sagas"]> {
+  const [{ store }, { call }] = [context.q, context];
   const summariesOf = async (kind: SagaSummary["kind"]): Promise<SagaSummary[]> => {
     const rows: SagaSummary[] = [];
     for await (const name of listNames(store, kind, call)) {
@@ -126,12 +127,26 @@ async function readSagas({ q: { store }, call }: Context): Promise<Usage["sagas"
       const isLowerBound = live.more || stuck.count >= MAX_SAGA_KEYS;
       if (rows.push({ kind, name, inProgress, stuck: stuck.count, isLowerBound }) > ROWS) break;
     }
-    return rows;
+    return rows.some(({ inProgress }) => inProgress > 0) ? await withUnmatched(kind, rows, context) : rows;
   };
   const kinds = await Promise.all((["saga", "tcc"] as const).map((kind) => summariesOf(kind).catch(nullIfDenied)));
   const all = kinds.flatMap((rows) => rows ?? []);
   const isLowerBound = kinds.some((rows) => rows !== null && rows.length > ROWS);
   return all.length === 0 ? null : { rows: all.slice(0, ROWS), count: all.length, isLowerBound };
+}
+
+/** A saga that no running definition matches is stuck, although it is stored as in progress. */
+async function withUnmatched(
+  kind: SagaSummary["kind"],
+  rows: readonly SagaSummary[],
+  context: Context,
+): Promise<SagaSummary[]> {
+  const found = await findStuckSagas(kind, "", context);
+  return rows.map((row) => {
+    const unmatched = found.rows.filter((saga) => saga.unmatched && saga.type === row.name).length;
+    const isLowerBound = row.isLowerBound || (unmatched > 0 && found.next !== null);
+    return { ...row, inProgress: Math.max(0, row.inProgress - unmatched), stuck: row.stuck + unmatched, isLowerBound };
+  });
 }
 
 /** The first transaction creates the coordinator ID, also if the audit log is turned off. */

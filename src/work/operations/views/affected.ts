@@ -18,6 +18,7 @@ import { countMembers } from "../../tasks/store/steps/groups.ts";
 import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import type { Operator } from "../operator.ts";
 import { MAX_NAMES, mapBatched, namesOf, nullIfDenied } from "./names.ts";
+import { type WaitingParent, waitingParents } from "./waiting-parents.ts";
 
 /** Unfinished tasks, other than those that were asked about. */
 export interface Affected {
@@ -27,6 +28,8 @@ export interface Affected {
   readonly children: readonly TaskReference[];
   /** The blocked tasks that depend on one that ends, or on a dependant that then fails. */
   readonly dependants: readonly (TaskReference & Pick<Blocked, "join">)[];
+  /** The workflows that wait for a task that ends or fails, at any depth. Each fails unless it catches the error. */
+  readonly parents: readonly WaitingParent[];
   /** Set if there may be others, because of a limit on reads or a missing permission. */
   readonly isPartial: boolean;
 }
@@ -51,8 +54,11 @@ export async function affectedBy(
   const [blocked] = await Promise.all([search.readBlocked(), search.findDescendants(tasks)]);
   const descendants = operation === "remove" ? [] : await search.descendantsFor(blocked);
   const ending = [...(operation === "cancelDescendants" ? [] : tasks), ...descendants];
-  const { groups, children, isPartial } = search;
-  return { groups: [...groups.values()], children, dependants: dependantsOf(ending, blocked), isPartial };
+  const dependants = dependantsOf(ending, blocked);
+  const failing = dependants.filter(({ join }) => join === "all");
+  const { parents, isPartial } = await waitingParents(operator.q.store, [...ending, ...failing], ctx);
+  const { groups, children } = search;
+  return { groups: [...groups.values()], children, dependants, parents, isPartial: isPartial || search.isPartial };
 }
 
 function dependantsOf(ending: readonly TaskReference[], blocked: readonly Dependant[]): Affected["dependants"] {

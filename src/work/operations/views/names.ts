@@ -24,10 +24,10 @@ export async function namesOf(kind: "task" | "queue", { q, call }: Operator): Pr
   });
 }
 
-export async function mapBatched<Out>(names: readonly string[], load: (name: string) => Promise<Out>): Promise<Out[]> {
+export async function mapBatched<In, Out>(items: readonly In[], load: (item: In) => Promise<Out>): Promise<Out[]> {
   const results: Out[] = [];
-  for (let at = 0; at < names.length; at += CONCURRENCY) {
-    results.push(...(await Promise.all(names.slice(at, at + CONCURRENCY).map(load))));
+  for (let at = 0; at < items.length; at += CONCURRENCY) {
+    results.push(...(await Promise.all(items.slice(at, at + CONCURRENCY).map(load))));
   }
   return results;
 }

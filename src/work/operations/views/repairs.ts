@@ -2,6 +2,7 @@
 
 import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
 import type { TaskSummary } from "../../tasks/admin/listing/list.ts";
+import { whyRetryIsAbandoned } from "../../tasks/admin/repair/abandoned-children.ts";
 import { mayHaveCompensated } from "../../tasks/admin/repair/cancel-failed.ts";
 import { type FailedSteps, readFailed, readFailedSteps } from "../../tasks/admin/repair/failed-task.ts";
 import { prepareRetry } from "../../tasks/admin/repair/retry-plan.ts";
@@ -10,6 +11,7 @@ import { messageIn, type Wording } from "../../tasks/format/advice.ts";
 import { decodeCleanups } from "../../tasks/format/steps/cleanup-marker.ts";
 import { hasCalls } from "../../tasks/format/steps/step-archive.ts";
 import { PATHS } from "../../tasks/format/steps/step-format.ts";
+import type { TaskReference } from "../../tasks/format/task/record.ts";
 import type { Operator } from "../operator.ts";
 
 /** `retryFrom` includes a rewind. */
@@ -28,6 +30,8 @@ export interface Repairable {
   readonly repairs?: Repairs;
   /** Set if a retry without `from` must say whether it keeps the task's checkpoint. */
   readonly hasCheckpoint?: true;
+  /** Why its parent has no use for a retry. A bulk retry skips such a child, and any other must be confirmed. */
+  readonly abandoned?: string;
 }
 
 const WITHOUT_INPUT: Repairs = {
@@ -52,12 +56,25 @@ export async function repairsOf(
     if ((input ?? chunks) === undefined) return { repairs: WITHOUT_INPUT };
     if (isCancelled) return { repairs: { accepted: ["retry"], hasCleanups: true } };
     const steps = stepBytes > maxStepBytes ? null : await readFailedSteps(typeContext, task, ctx);
-    return { ...(steps && { repairs: repairsFor(id, steps, say) }), ...(hasCheckpoint && { hasCheckpoint }) };
+    const abandoned = await whyRetryIsAbandoned(typeContext, task, ctx);
+    return {
+      ...(steps && { repairs: repairsFor(id, steps, say) }),
+      ...(hasCheckpoint && { hasCheckpoint }),
+      ...(abandoned !== null && { abandoned }),
+    };
   } catch (error) {
     // A task with a damaged step must still be shown.
     if (hasCode(error, "MALFORMED")) return {};
     throw error;
   }
+}
+
+/** Returns `Repairable.abandoned`. */
+export async function readAbandonment({ type, id }: TaskReference, { q, call }: Operator): Promise<string | undefined> {
+  const { typeContext } = q.tasks.type(type).childType;
+  using ctx = new OperationContext(q.store.clock, call);
+  const task = await readFailed(typeContext, id, ctx);
+  return (typeof task === "string" ? null : await whyRetryIsAbandoned(typeContext, task, ctx)) ?? undefined;
 }
 
 function repairsFor(id: string, { data, late }: FailedSteps, say: Wording): Repairs {

@@ -7,6 +7,7 @@ import type { TaskPageEntry } from "../../tasks/admin/listing/page-details.ts";
 import type { TaskDetails } from "../../tasks/admin/listing/status.ts";
 import { lookUpStep } from "../../tasks/admin/listing/step-lookup.ts";
 import type { NamedStep, Wording } from "../../tasks/format/advice.ts";
+import { keysOf } from "../../tasks/format/child-outcome.ts";
 import { PATHS } from "../../tasks/format/steps/step-format.ts";
 import { groupNameOf, memberOf, memberPrefixOf } from "../../tasks/format/task/group-format.ts";
 import type { TaskReference } from "../../tasks/format/task/record.ts";
@@ -14,6 +15,7 @@ import { readHead } from "../../tasks/store/steps/groups.ts";
 import { tasksToShow } from "../encryption.ts";
 import type { Operator } from "../operator.ts";
 import { revisionOfType } from "../revisions.ts";
+import { nullIfDenied } from "./names.ts";
 import { type Repairable, repairsOf } from "./repairs.ts";
 import { type StepAttempts, stepAttempts } from "./step-attempts.ts";
 
@@ -36,6 +38,8 @@ export interface Membership {
   /** The name of the task's group, and what the IDs of its members start with. */
   readonly group?: { readonly name: string; readonly prefix: string };
   readonly parent?: TaskReference;
+  /** Set if the task's follower has yet to be submitted, or has expired. */
+  readonly lacksFollower?: true;
 }
 
 export async function explainTask(
@@ -49,6 +53,7 @@ export async function explainTask(
     asOf: await revisionOfType(task.type, operator),
     ...(await stepAttempts(task, waits, operator)),
     ...(await membership(task, operator)),
+    ...(details.follower && (await isAbsent(details.follower, operator)) && { lacksFollower: true }),
     ...(await repairsOf({ ...task, state: details.state }, operator, say)),
   };
 }
@@ -99,6 +104,11 @@ async function membership({ type, id }: TaskReference, { q, call }: Operator): P
   if (group === undefined) return {};
   const head = await readHead(q.tasks.type(type).childType.typeContext, group, call);
   return head ? { parent: head.parent, group: { name: groupNameOf(group), prefix: memberPrefixOf(group) } } : {};
+}
+
+/** False also if the user may not read the task. */
+async function isAbsent(task: TaskReference, { q, call }: Operator): Promise<boolean> {
+  return (await readKeys(q.store, [keysOf(task).record(task.id)], call).catch(nullIfDenied))?.size === 0;
 }
 
 async function keyPause({ type, stage, key }: Task, { q, call }: Operator): Promise<KeyPause> {

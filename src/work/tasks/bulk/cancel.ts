@@ -121,7 +121,7 @@ export async function cancelSelected(
   if (states.includes("failed")) {
     await inEachType(
       (typeContext) => passesOf(typeContext, inStates(["failed"]), ctx),
-      (type, ids) => cancellation.cancelFailed(type, ids, given.keepSteps),
+      (type, ids) => cancellation.cancelFailed(type, ids, given),
     );
   }
   return totals.changed;
@@ -170,9 +170,9 @@ class BulkCancellation {
   async cancelFailed(
     { typeContext, select }: CancelledType,
     ids: readonly string[],
-    keepSteps?: boolean,
+    { keepSteps, onRefused }: CheckedCancelAll,
   ): Promise<void> {
-    this.#totals.add({ changed: await cancelAllFailed(typeContext, ids, this.#ctx, select, keepSteps) });
+    this.#totals.add({ changed: await cancelAllFailed(typeContext, ids, this.#ctx, select, keepSteps, onRefused) });
   }
 
   async #cancelInOrder(tasks: readonly TaskReference[], order: typeof dependantsFirst): Promise<void> {

@@ -41,15 +41,10 @@ export function checkPurge({ store }: Scope, options: Partial<TaskPurgeOptions>)
   return checked;
 }
 
-/** @param asOf see `Selection` */
-export async function removeFailed(
-  typeContext: TaskTypeContext,
-  options?: FailedTasksOptions,
-  asOf?: number,
-): Promise<number> {
+export async function removeFailed(typeContext: TaskTypeContext, options?: FailedTasksOptions): Promise<number> {
   const now = typeContext.store.clock.wallClock();
   const checked = checkFilter("tasks.removeFailed", options, specFor("failed"), now, ["failed"]);
-  return await removeAll(typeContext, { ...checked, asOf });
+  return await removeAll(typeContext, checked);
 }
 
 /** @param isPurge also drops the notices of followers that have yet to be submitted */

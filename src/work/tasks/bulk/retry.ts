@@ -10,11 +10,10 @@ import { OperationContext } from "../../../client/context/operation-context.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { nameOf } from "../../../shared/task-order/rounds.ts";
 import { checkFilter } from "../admin/listing/filter.ts";
-import { AbandonedChildren } from "../admin/repair/abandoned-children.ts";
+import { AbandonedChildren, refuseIfAbandoned } from "../admin/repair/abandoned-children.ts";
 import type { FailedTask } from "../admin/repair/failed-task.ts";
 import { warnIfRefused } from "../admin/repair/retried-children.ts";
 import { RETRY, resubmit, type TaskRetryOptions } from "../admin/repair/retry.ts";
-import type { Wording } from "../format/advice.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { inRetryOrder, readSelected, type TypedTask } from "./retry-order.ts";
 import { BulkTotals, type FailedTasksOptions, pages, type Selection, selectorOf, specFor } from "./selection.ts";
@@ -31,17 +30,13 @@ export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOp
 
 type CheckedRetry = Selection &
   CallOptions &
-  Pick<RetryFailedOptions, "keepSteps" | "keepCheckpoint" | "includeAbandoned">;
+  Pick<RetryFailedOptions, "keepSteps" | "keepCheckpoint" | "includeAbandoned"> & {
+    readonly onRetried?: (id: string) => void;
+  };
 
 const SMALL_BYTES = 256 << 10;
 
-/** @param asOf see `Selection` */
-export async function retryFailed(
-  typeContext: TaskTypeContext,
-  options?: RetryFailedOptions,
-  asOf?: number,
-  say?: Wording,
-): Promise<number> {
+export async function retryFailed(typeContext: TaskTypeContext, options?: RetryFailedOptions): Promise<number> {
   const spec = {
     ...specFor("failed"),
     keepSteps: RETRY.keepSteps,
@@ -49,30 +44,29 @@ export async function retryFailed(
     includeAbandoned: is.exactBoolean,
   };
   const checked = checkFilter("tasks.retryFailed", options, spec, typeContext.store.clock.wallClock(), ["failed"]);
-  return await retrySelected(typeContext, { ...checked, asOf }, say);
+  return await retrySelected(typeContext, checked);
 }
 
-/**
- * Returns the number of retried tasks, and warns of those that refuse.
- * @param say words the refusals, for a dashboard that shares the application's client
- */
-export async function retrySelected(
-  typeContext: TaskTypeContext,
-  checked: CheckedRetry,
-  say?: Wording,
-): Promise<number> {
-  const { keepSteps, keepCheckpoint, includeAbandoned = false, signal, timeoutMs } = checked;
+/** Returns the number of retried tasks, and reports those that refuse. */
+export async function retrySelected(typeContext: TaskTypeContext, checked: CheckedRetry): Promise<number> {
+  const { keepSteps, keepCheckpoint, includeAbandoned = false, onRefused, onRetried, signal, timeoutMs } = checked;
   const call = { ...(signal !== undefined && { signal }), ...(timeoutMs !== undefined && { timeoutMs }) };
   using ctx = new OperationContext(typeContext.store.clock, checked);
-  using abandoned = new AbandonedChildren(typeContext, say);
-  using skipped = new SkippedCheckpoints(typeContext, say);
+  using abandoned = new AbandonedChildren(typeContext);
+  using skipped = new SkippedCheckpoints(typeContext);
   const totals = new BulkTotals(checked);
+  const skipsWithWarning = async (task: FailedTask): Promise<boolean> =>
+    (!includeAbandoned && (await abandoned.skips(task, ctx))) || (keepCheckpoint === undefined && skipped.skips(task));
   const retryOne: RetryOne = async (task, enqueue) => {
-    if (!includeAbandoned && (await abandoned.skips(task, ctx))) return false;
-    if (keepCheckpoint === undefined && skipped.skips(task)) return false;
-    return await resubmit({ ...typeContext, enqueue }, task, call, ctx, { keepSteps, keepCheckpoint }).catch(
-      (error: unknown) => warnIfRefused(typeContext, error, say),
-    );
+    try {
+      if (onRefused === undefined && (await skipsWithWarning(task))) return false;
+      if (onRefused !== undefined && !includeAbandoned) await refuseIfAbandoned(typeContext, task, ctx);
+      return await resubmit({ ...typeContext, enqueue }, task, call, ctx, { keepSteps, keepCheckpoint });
+    } catch (error) {
+      if (onRefused === undefined) warnIfRefused(typeContext, error);
+      else onRefused(task.id, error);
+      return false;
+    }
   };
   const retryPage = async (tasks: TypedTask[]): Promise<void> => {
     while (tasks.length > 0 && totals.remaining > 0) {
@@ -81,6 +75,7 @@ export async function retrySelected(
       const batch = tasks.splice(0, Math.min(totals.remaining, large < 0 ? tasks.length : Math.max(1, large)));
       const retried = await retryTogether(typeContext, batch, retryOne);
       if (!includeAbandoned) await abandoned.cancelOrphans(retried, ctx);
+      for (const { id } of retried) onRetried?.(id);
       totals.add({ changed: retried.length });
     }
   };

@@ -13,9 +13,9 @@ export class SkippedCheckpoints implements Disposable {
   readonly #listed: string[] = [];
   #count = 0;
 
-  constructor(typeContext: TaskTypeContext, say: Wording = wordingOf(typeContext.store.clock)) {
+  constructor(typeContext: TaskTypeContext) {
     this.#typeContext = typeContext;
-    this.#say = say;
+    this.#say = wordingOf(typeContext.store.clock);
   }
 
   skips({ id, history }: FailedTask): boolean {

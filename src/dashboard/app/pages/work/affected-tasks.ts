@@ -7,24 +7,20 @@ import { plural } from "./parts.tsx";
 
 const MAX_SENT = 5_000;
 const EXAMPLES = 3;
-const PARTIAL = "There may be other members, children or dependants: not all tasks could be read.";
+const PARTIAL = "There may be other parents, members, children or dependants: not all tasks could be read.";
 
 /**
  * Returns a paragraph for each kind of affected task, or "". A failed search must not prevent the action.
- * @param isAll false if the action has further tasks
  */
-export async function describeAffected(
-  operation: EndingAction,
-  tasks: readonly TaskReference[],
-  isAll = true,
-): Promise<string> {
+export async function describeAffected(operation: EndingAction, tasks: readonly TaskReference[]): Promise<string> {
   const sent = tasks.slice(0, MAX_SENT).map(({ type, id }) => ({ type, id }));
   const paragraphs = await get("getAffectedTasks", { operation, tasks: sent }).then(
     (affected) => [
       ...(operation === "remove" ? ofRemoval(affected) : ofCancellation(affected)),
-      (affected.isPartial || !isAll || sent.length < tasks.length) && PARTIAL,
+      ...ofParents(affected),
+      (affected.isPartial || sent.length < tasks.length) && PARTIAL,
     ],
-    (error: unknown) => [`Could not look for members, children and dependants: ${messageOf(error)}`],
+    (error: unknown) => [`Could not look for parents, members, children and dependants: ${messageOf(error)}`],
   );
   return paragraphs.map((text) => (text ? `\n\n${text}` : "")).join("");
 }
@@ -44,6 +40,23 @@ function ofRemoval({ groups, children, dependants }: Affected): (string | false)
     groups.length > 0 && `Does not cancel ${members(groups)}.`,
     sentence("Does not cancel", children, "child task"),
     sentence("Can fail or start", dependants, "dependent task"),
+  ];
+}
+
+function ofParents({ parents }: Affected): (string | false)[] {
+  const waiting = sentence(
+    "Fails",
+    parents.filter(({ isSpawner }) => !isSpawner),
+    "waiting parent",
+  );
+  const spawners = sentence(
+    "Can fail",
+    parents.filter(({ isSpawner }) => isSpawner),
+    "parent",
+  );
+  return [
+    waiting && `${waiting} A parent continues only if it catches the error.`,
+    spawners && `${spawners} That happens if the result of a spawned child is awaited.`,
   ];
 }
 

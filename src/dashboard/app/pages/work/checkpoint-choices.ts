@@ -1,15 +1,28 @@
-/** The two ways to retry a task that has a checkpoint, and what an operator confirms for each. */
-export const CHECKPOINT_CHOICES = [
+/** What the dialog of a retry asks about checkpoints. */
+import type { Choice } from "../../components/index.ts";
+
+const OPTIONS = [
   {
-    keepCheckpoint: true,
+    value: "keep",
     label: "Continue from checkpoint",
-    labelFor: (which: string): string => `Continue ${which} from checkpoints`,
     note: "The work before a checkpoint does not run again, so it must not have been undone.",
   },
   {
-    keepCheckpoint: false,
+    value: "drop",
     label: "Restart without checkpoint",
-    labelFor: (which: string): string => `Restart ${which} without checkpoints`,
-    note: "Checkpoints are deleted, and the work before them runs again.",
+    note: "The checkpoint is deleted, and the work before it runs again.",
   },
-] as const;
+];
+
+export const CHECKPOINT_OF_TASK: Choice = { legend: "The task has a checkpoint", options: OPTIONS };
+
+export const CHECKPOINTS_OF_TASKS: Choice = {
+  legend: "If a task has a checkpoint",
+  options: [{ value: "skip", label: "Skip it", note: "It stays failed." }, ...OPTIONS],
+  initial: "skip",
+};
+
+/** Returns the option `keepCheckpoint` of a retry. */
+export function keepsCheckpoint(chosen: string | undefined): boolean | undefined {
+  return chosen === "keep" || chosen === "drop" ? chosen === "keep" : undefined;
+}

@@ -8,6 +8,7 @@ import {
   formatCount,
   get,
   Loaded,
+  oneByOne,
   Pager,
   post,
   quoted,
@@ -35,7 +36,7 @@ function actionsOn(source: DeadLetterSource): RowAction<DeadLetterRow>[] {
   const onRows = (operation: Operation): Omit<RowAction<DeadLetterRow>, "label"> => ({
     confirm: (count) => OPERATIONS[operation].question(plural(count, "dead letter")),
     done: OPERATIONS[operation].done,
-    run: ({ id, asOf }) => send("settleDeadLetter", { ...source, operation, id, asOf }),
+    run: oneByOne(({ id, asOf }) => send("settleDeadLetter", { ...source, operation, id, asOf })),
   });
   return [
     { label: "Replay selected", ...onRows("replay") },

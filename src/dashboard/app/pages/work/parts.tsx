@@ -103,16 +103,20 @@ export function Reason({ text, bad }: { text: string | null | undefined; bad?: b
   const [isExpanded, setExpanded] = useState(false);
   const isCollapsed = !isExpanded && typeof text === "string" && text.length > 3 * REASON_PART;
   return (
-    <div className="reason" data-tone={bad ? "bad" : undefined}>
-      {isCollapsed
-        ? `${text.slice(0, REASON_PART)} … ${text.slice(-REASON_PART)} `.replace(/\p{Surrogate}/gu, "")
-        : (text ?? "–")}
+    <>
+      <div className="reason" data-tone={bad ? "bad" : undefined}>
+        {isCollapsed
+          ? `${text.slice(0, REASON_PART)} … ${text.slice(-REASON_PART)}`.replace(/\p{Surrogate}/gu, "")
+          : (text ?? "–")}
+      </div>
       {isCollapsed && (
-        <button type="button" onClick={() => setExpanded(true)}>
-          Show all
-        </button>
+        <div>
+          <button type="button" onClick={() => setExpanded(true)}>
+            Show all
+          </button>
+        </div>
       )}
-    </div>
+    </>
   );
 }
 

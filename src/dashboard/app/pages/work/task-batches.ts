@@ -1,20 +1,64 @@
-/** Orders a bulk action, so that no task fails or runs because another has changed before it. */
-import { batchesFor, type ShownTask, TASKS_PER_BATCH } from "../../../../shared/task-order/batches.ts";
-import type { BulkOperation } from "../../../server/routes/task-matches.ts";
-import { get } from "../../components/index.ts";
+/** Runs every bulk action on tasks, in an order in which no task fails or runs because another has changed before it. */
+import { batchesFor, TASKS_PER_BATCH } from "../../../../shared/task-order/batches.ts";
+import type { Input } from "../../../server/protocol.ts";
+import type { FilterFields } from "../../../server/routes/task-filter.ts";
+import type { Matches } from "../../../server/routes/task-matches.ts";
+import type { Loose } from "../../api.ts";
+import { applyToBatches, get, type Outcome, send } from "../../components/index.ts";
+import { isFinished } from "./task-state.tsx";
 
-export const BATCH = TASKS_PER_BATCH;
+export type Filter = Loose<FilterFields> & { readonly type: string };
+export type Match = Matches["tasks"][number] & { readonly type: string };
+export type BulkChange = Loose<Omit<Input<"changeTasks">, "type" | "tasks">>;
 
-/** @param isStopped ends the requests. The order is then incomplete, and must not be used. */
-export function inBatches<Task extends ShownTask>(
-  operation: BulkOperation,
-  tasks: readonly Task[],
-  isStopped = (): boolean => false,
-): Promise<Task[][]> {
-  return batchesFor(async (request) => (isStopped() ? [] : await get("getTaskLinks", request)), operation, tasks);
+export const SKIPS_ABANDONED = "A child is skipped if its parent has moved on.";
+
+/**
+ * Returns undefined if it was stopped.
+ * @param proceeds is called after each page, with the number of examined tasks if more follow, and returns false to stop
+ */
+export async function findAll(
+  filter: Filter,
+  proceeds: (found: number, examined: number | undefined) => boolean,
+): Promise<Match[] | undefined> {
+  const found = new Map<string, Match>();
+  for (let cursor: string | undefined, examined = 0; ;) {
+    const page = await get("findTasks", { ...filter, cursor });
+    for (const task of page.tasks) found.set(task.id, { ...task, type: filter.type });
+    examined += page.examined;
+    cursor = page.cursor ?? undefined;
+    const isStopped = !proceeds(found.size, cursor === undefined ? undefined : examined);
+    if (cursor === undefined) return [...found.values()];
+    if (isStopped) return undefined;
+  }
 }
 
-/** For the actions that no other task reacts to. */
-export function inAnyOrder<Task>(tasks: readonly Task[]): Task[][] {
-  return Array.from({ length: Math.ceil(tasks.length / BATCH) }, (_, at) => tasks.slice(at * BATCH, (at + 1) * BATCH));
+/** @param proceeds is called before each request, and returns false to stop. It must then keep returning false. */
+export async function changeAll<Task extends Match>(
+  change: BulkChange,
+  tasks: readonly Task[],
+  proceeds: (outcome?: Outcome<Task>) => boolean = () => true,
+): Promise<Outcome<Task>> {
+  const { operation } = change;
+  const needsOrder = operation === "remove" ? !tasks.every(({ state }) => isFinished(state)) : operation !== "wake";
+  const batches = needsOrder
+    ? await batchesFor(async (request) => (proceeds() ? await get("getTaskLinks", request) : []), operation, tasks)
+    : inAnyOrder(tasks);
+  return await applyToBatches(
+    batches,
+    async (batch) => {
+      const shown = batch.map(({ id, state, asOf }) => ({ id, state, asOf }));
+      const { skipped } = await send("changeTasks", { ...change, type: batch[0]?.type ?? "", tasks: shown });
+      return batch.flatMap((item) => skipped.filter(({ id }) => id === item.id).map((skip) => ({ ...skip, item })));
+    },
+    proceeds,
+  );
+}
+
+function inAnyOrder<Task extends Match>(tasks: readonly Task[]): Task[][] {
+  return [...Map.groupBy(tasks, ({ type }) => type).values()].flatMap((ofType) =>
+    Array.from({ length: Math.ceil(ofType.length / TASKS_PER_BATCH) }, (_, at) =>
+      ofType.slice(at * TASKS_PER_BATCH, (at + 1) * TASKS_PER_BATCH),
+    ),
+  );
 }

@@ -45,7 +45,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
   const intervalMs = (last?.stepCount ?? 0) > MANY_STEPS ? 10_000 : 2_000;
   const polled = useLive("getTask", { type, id, ...filter }, intervalMs);
   if (polled.data !== undefined && polled.data !== last) setLast(polled.data);
-  const live = polled.data === undefined && polled.error === undefined ? { data: last } : polled;
+  const live = polled.data === undefined && polled.error === undefined ? { ...polled, data: last } : polled;
   const crumbs = [
     { label: "Tasks", href: href("tasks") },
     { label: type, href: href("tasks", { type }) },
@@ -75,6 +75,11 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
         {(task) => (
           <>
             <RejectionNotice view={task} />
+            {task.replacedBy && !isFinished(task.state) && (
+              <Notice tone="warn">
+                This task has been replaced, and is being cancelled. Its successor starts once its cleanups have ended.
+              </Notice>
+            )}
             {task.repairs?.refusal && <Notice>Retry is not offered: {task.repairs.refusal}.</Notice>}
             <div className="columns">
               <Summary type={type} task={task} />
@@ -155,7 +160,7 @@ function Summary({ type, task }: { type: string; task: TaskView }): ReactNode {
             ),
           ],
           ["Follows", task.follows && <TaskLink task={task.follows} />],
-          ["Follower", task.follower && <TaskLink task={task.follower} />],
+          ["Follower", follower(task)],
           ["Replaces", task.replaces && <TaskLink task={task.replaces} />],
           ["Replaced by", task.replacedBy && <TaskLink task={task.replacedBy} />],
           ["Reason", task.reason && <Reason text={task.reason} />],
@@ -178,6 +183,11 @@ function Summary({ type, task }: { type: string; task: TaskView }): ReactNode {
       />
     </Card>
   );
+}
+
+function follower({ follower: task, lacksFollower }: TaskView): ReactNode {
+  if (task === undefined) return undefined;
+  return lacksFollower ? `${task.type} ${task.id} (not submitted yet, or no longer kept)` : <TaskLink task={task} />;
 }
 
 function waitingFor({ stage, by, waitingFor: waits, heldBy }: TaskView): ReactNode {

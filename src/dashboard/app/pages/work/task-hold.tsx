@@ -6,7 +6,7 @@ import { TaskLink } from "./task-waits.tsx";
 
 export function HoldSentence({ type, parts }: { type: string; parts: readonly SentencePart[] }): ReactNode {
   return (
-    <span className="waits">
+    <span className="waits sentence">
       {[...parts.entries()].map(([at, part]) => (
         <Part key={at} type={type} part={part} />
       ))}

@@ -1,5 +1,5 @@
 /** A task's pending messages, and the form that sends one. */
-import { type ReactNode, useEffect, useId, useRef, useState } from "react";
+import { type ReactNode, useEffect, useId, useRef } from "react";
 import type { PendingMessage, TaskReference } from "../../../../index.ts";
 import type { TaskView } from "../../../server/routes/task-details.ts";
 import {
@@ -14,6 +14,7 @@ import {
   quoted,
   Table,
   Time,
+  useDraft,
   useReadOnly,
 } from "../../components/index.ts";
 import { Reason } from "./parts.tsx";
@@ -62,7 +63,7 @@ export function MessageForm({
   /** How often the user has asked for the form. */
   requests: number;
 }): ReactNode {
-  const [draft, setDraft] = useState(blankDraft);
+  const [draft, setDraft] = useDraft(JSON.stringify(["message", task.type, task.id]), blankDraft);
   const namesId = useId();
   const nameInput = useRef<HTMLInputElement>(null);
   useEffect(() => {

@@ -77,7 +77,7 @@ function Entries({
   if (live.data !== undefined && live.data !== shown) setShown(live.data);
   const older = (live.data?.at(-1)?.offset ?? 0) - 1;
   return (
-    <Loaded live={live.error ? live : { data: shown }}>
+    <Loaded live={live.error ? live : { ...live, data: shown }}>
       {(rows) => (
         <>
           <p className="table-note muted">

@@ -21,3 +21,8 @@ export function skippedCleanups(tasks: readonly Task[]): string {
   const whose = tasks.length === 1 ? "Its cleanup steps" : `The cleanup steps of ${count} of them`;
   return ` ${whose} will be skipped. To run those, cancel instead, or retry if a cleanup has failed.`;
 }
+
+/** The end of the question before a failed task runs again, or "". */
+export function abandonment({ abandoned }: { readonly abandoned?: string | undefined }): string {
+  return abandoned === undefined ? "" : `\n\nThis work may have been replaced or undone, because ${abandoned}.`;
+}

@@ -13,12 +13,16 @@ import {
   get,
   type Live,
   Loaded,
+  NOT_LOADED,
   Notice,
   post,
 } from "../../components/index.ts";
 import { newId } from "./task-messages.tsx";
+import { abandonment } from "./task-repairs.ts";
 
 const MAX_LISTED = 50;
+
+const IF_MOVING = '. If the task keeps moving, select "Also repeat any later steps".';
 
 const NOT_REWOUND = {
   duplicate: "This rewind has been applied.",
@@ -52,16 +56,16 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
   const [problem, setProblem] = useState<string>();
   const input = { ...step, rewindId, includeFailed: true, messages: messages ?? "discard" };
   // It is not polled: the list must not change between reading it and confirming it.
-  const [preview, setPreview] = useState<Live<RewindPreview>>({});
+  const [preview, setPreview] = useState<Live<RewindPreview>>(NOT_LOADED);
   const loadPreview = (): void => {
-    setPreview({});
+    setPreview(NOT_LOADED);
     get("previewRewind", input).then(
       (data) => {
         // The choice was made for other messages.
         if (preview.data && messagesOf(preview.data) !== messagesOf(data)) setMessages(undefined);
-        setPreview({ data });
+        setPreview({ data, receivedAt: Date.now() });
       },
-      (error: ApiError) => setPreview({ error }),
+      (error: ApiError) => setPreview({ ...NOT_LOADED, error }),
     );
   };
   useEffect(() => {
@@ -80,7 +84,9 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
       dialog.current?.close();
     } catch (error) {
       // The toast is behind the modal dialog.
-      setProblem(describeFailure(error));
+      const mayHaveMoved =
+        error instanceof ApiError && error.code === "FAILED_PRECONDITION" && !hasTaskFailed && !includesLater;
+      setProblem(describeFailure(error) + (mayHaveMoved ? IF_MOVING : ""));
       if (!(error instanceof ApiError && error.isOutcomeUnknown)) loadPreview();
       throw error;
     }
@@ -96,6 +102,7 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
         {hasTaskFailed
           ? "If a step in another branch has failed the task, it runs again with its old key."
           : "A running attempt is aborted."}
+        {preview.data && abandonment(preview.data)}
       </p>
       <Loaded live={preview}>{({ expected }) => <DryRun result={expected} />}</Loaded>
       {preview.error && (

@@ -4,11 +4,11 @@ import type { ReactNode } from "react";
 import type { TaskHolder, TaskStage, TaskState, TaskWait } from "../../../../index.ts";
 import type { Repairable } from "../../../../work/operations.ts";
 import type { ShownTask } from "../../../server/routes/as-shown.ts";
-import { Action, Badge, href, post, Time, type Tone } from "../../components/index.ts";
+import { Action, Badge, type Change, href, post, Time, type Tone } from "../../components/index.ts";
 import { describeAffected } from "./affected-tasks.ts";
-import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
+import { CHECKPOINT_OF_TASK, keepsCheckpoint } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
-import { accepts, skippedCleanups } from "./task-repairs.ts";
+import { abandonment, accepts, skippedCleanups } from "./task-repairs.ts";
 import { mayHaveStepBackoff } from "./task-waits.tsx";
 
 export const STATES: readonly { state: TaskState; label: string; tone: Tone }[] = [
@@ -74,12 +74,21 @@ export function TaskActions({
   task: ShownTask & Repairable & { stage?: TaskStage | undefined; waitingFor?: readonly TaskWait[] | undefined };
   onRemoved?: () => void;
 }): ReactNode {
-  const { id, state, stage } = task;
+  const { id, state, stage, abandoned, hasCheckpoint } = task;
   const change = (
     operation: "retry" | "remove" | "cancel",
     keepSteps = false,
     keepCheckpoint?: boolean,
-  ): Promise<null> => post("changeTask", { ...asShown(task), operation, keepSteps, keepCheckpoint });
+  ): Promise<null> => post("changeTask", { ...asShown(task), operation, keepSteps, keepCheckpoint, abandoned });
+  const retry = (keepSteps: boolean): Change<null> => ({
+    confirm:
+      keepSteps || hasCheckpoint || abandoned !== undefined
+        ? `Run task "${id}" again?${keepSteps ? ` ${KEEP_STEPS}` : ""}${abandonment(task)}`
+        : undefined,
+    choice: hasCheckpoint && CHECKPOINT_OF_TASK,
+    run: (chosen) => change("retry", keepSteps, keepsCheckpoint(chosen)),
+    done: `Retried ${id}`,
+  });
   const cancel = (
     <Action
       label="Cancel task"
@@ -114,31 +123,8 @@ export function TaskActions({
     );
   return (
     <div className="row">
-      {task.hasCheckpoint &&
-        [false, true]
-          .filter((keepSteps) => accepts(task, keepSteps ? "keepSteps" : "retry"))
-          .flatMap((keepSteps) =>
-            CHECKPOINT_CHOICES.map(({ keepCheckpoint, label, note }) => (
-              <Action
-                key={`${label} ${keepSteps}`}
-                label={keepSteps ? `${label}, keeping steps` : label}
-                confirm={`Run task "${id}" again? ${note}${keepSteps ? ` ${KEEP_STEPS}` : ""}`}
-                run={() => change("retry", keepSteps, keepCheckpoint)}
-                done={`Retried ${id}`}
-              />
-            )),
-          )}
-      {accepts(task, "retry") && !task.hasCheckpoint && (
-        <Action label="Retry" run={() => change("retry")} done={`Retried ${id}`} />
-      )}
-      {accepts(task, "keepSteps") && !task.hasCheckpoint && (
-        <Action
-          label="Keep steps and rerun"
-          confirm={`Run task "${id}" again? ${KEEP_STEPS}`}
-          run={() => change("retry", true)}
-          done={`Retried ${id}`}
-        />
-      )}
+      {accepts(task, "retry") && <Action label="Retry" {...retry(false)} />}
+      {accepts(task, "keepSteps") && <Action label="Keep steps and rerun" {...retry(true)} />}
       {accepts(task, "cancel") && cancel}
       {accepts(task, "cancelKeepingSteps") && (
         <Action

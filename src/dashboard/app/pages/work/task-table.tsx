@@ -7,6 +7,7 @@ import {
   formatDuration,
   formatName,
   href,
+  oneByOne,
   type RowAction,
   SelectableTable,
   type Selection,
@@ -14,10 +15,10 @@ import {
   Time,
 } from "../../components/index.ts";
 import { describeAffected } from "./affected-tasks.ts";
-import { CHECKPOINT_CHOICES } from "./checkpoint-choices.ts";
+import { CHECKPOINTS_OF_TASKS, keepsCheckpoint } from "./checkpoint-choices.ts";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { OneLine, plural, Reason } from "./parts.tsx";
-import { inBatches } from "./task-batches.ts";
+import { changeAll, SKIPS_ABANDONED } from "./task-batches.ts";
 import { LabelLinks } from "./task-labels.tsx";
 import { accepts, skippedCleanups } from "./task-repairs.ts";
 import { asShown, isFinished, PauseEnd, StateBadge, TaskActions, WorkerLink } from "./task-state.tsx";
@@ -25,50 +26,37 @@ import { attemptsOf, hasStepBackoff, mayHaveStepBackoff, summarizeWaits } from "
 
 export type ListedTask = TaskRows["tasks"][number];
 
-function orderFor(operation: "retry" | "cancel"): (tasks: readonly ListedTask[]) => Promise<ListedTask[]> {
-  return async (tasks) => (await inBatches(operation, tasks)).flat();
+function retryAction(label: string, keepSteps: boolean): RowAction<ListedTask> {
+  return {
+    label,
+    appliesTo: (task) => accepts(task, "retry") || (keepSteps && accepts(task, "keepSteps")),
+    confirm: (count, tasks) => {
+      const abandoned = tasks.some((task) => task.abandoned !== undefined) ? ` ${SKIPS_ABANDONED}` : "";
+      return `Run ${plural(count, "task")} again?${keepSteps ? ` ${KEEP_STEPS}` : ""}${abandoned}`;
+    },
+    choice: (tasks) => (tasks.some(({ hasCheckpoint }) => hasCheckpoint) ? CHECKPOINTS_OF_TASKS : undefined),
+    done: (count) => `Retried ${plural(count, "task")}`,
+    run: (tasks, chosen) =>
+      changeAll({ operation: "retry", keepSteps, keepCheckpoint: keepsCheckpoint(chosen) }, tasks),
+  };
 }
 
 const ACTIONS: readonly RowAction<ListedTask>[] = [
-  {
-    label: "Retry selected",
-    appliesTo: (task) => accepts(task, "retry") && !task.hasCheckpoint,
-    confirm: (count) => `Run ${plural(count, "task")} again?`,
-    done: (count) => `Retried ${plural(count, "task")}`,
-    order: orderFor("retry"),
-    run: (task) => send("changeTask", { ...asShown(task), operation: "retry" }),
-  },
-  {
-    label: "Keep steps of selected and rerun",
-    appliesTo: (task) => (accepts(task, "retry") || accepts(task, "keepSteps")) && !task.hasCheckpoint,
-    confirm: (count) => `Run ${plural(count, "task")} again? ${KEEP_STEPS}`,
-    done: (count) => `Retried ${plural(count, "task")}`,
-    order: orderFor("retry"),
-    run: (task) => send("changeTask", { ...asShown(task), operation: "retry", keepSteps: true }),
-  },
-  ...CHECKPOINT_CHOICES.map(
-    ({ keepCheckpoint, labelFor, note }): RowAction<ListedTask> => ({
-      label: labelFor("selected"),
-      appliesTo: (task) => accepts(task, "retry") && task.hasCheckpoint === true,
-      confirm: (count) => `Run ${plural(count, "task")} again? ${note}`,
-      done: (count) => `Retried ${plural(count, "task")}`,
-      order: orderFor("retry"),
-      run: (task) => send("changeTask", { ...asShown(task), operation: "retry", keepCheckpoint }),
-    }),
-  ),
+  retryAction("Retry selected", false),
+  retryAction("Keep steps of selected and rerun", true),
   {
     label: "Run selected",
     appliesTo: ({ stage }) => stage === "delayed" || stage === "backingOff",
     confirm: (count) => `End the delay of ${plural(count, "task")}? Per-key limits still apply.`,
     done: (count) => `Ended the delay of ${plural(count, "task")}`,
-    run: (task) => send("runTaskNow", asShown(task)),
+    run: oneByOne((task) => send("runTaskNow", asShown(task))),
   },
   {
     label: "Run steps of selected",
     appliesTo: ({ waitingFor }) => mayHaveStepBackoff(waitingFor),
     confirm: (count) => `End the step backoffs of ${plural(count, "task")}? The steps keep their idempotency keys.`,
     done: (count) => `Ended the step backoffs of ${plural(count, "task")}`,
-    run: (task) => send("runTaskNow", { ...asShown(task), steps: true }),
+    run: oneByOne((task) => send("runTaskNow", { ...asShown(task), steps: true })),
   },
   {
     label: "Cancel selected",
@@ -77,8 +65,7 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     confirm: (count) => `Cancel ${plural(count, "task")}? Cleanup steps run. A cancelled task cannot be retried.`,
     consequences: (tasks) => describeAffected("cancel", tasks),
     done: (count) => `Requested cancellation of ${plural(count, "task")}`,
-    order: orderFor("cancel"),
-    run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", mayBeCancelled: true }),
+    run: (tasks) => changeAll({ operation: "cancel" }, tasks),
   },
   {
     label: "Keep steps of selected and cancel",
@@ -87,8 +74,7 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
     confirm: (count) => `Cancel ${plural(count, "task")}? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`,
     consequences: (tasks) => describeAffected("cancel", tasks),
     done: (count) => `Requested cancellation of ${plural(count, "task")}`,
-    order: orderFor("cancel"),
-    run: (task) => send("changeTask", { ...asShown(task), operation: "cancel", mayBeCancelled: true, keepSteps: true }),
+    run: (tasks) => changeAll({ operation: "cancel", keepSteps: true }, tasks),
   },
   {
     label: "Remove selected",
@@ -98,7 +84,7 @@ const ACTIONS: readonly RowAction<ListedTask>[] = [
       `Delete ${plural(count, "task")} with input, result and errors? This cannot be undone.${skippedCleanups(tasks)}`,
     consequences: (tasks) => describeAffected("remove", tasks),
     done: (count) => `Removed ${plural(count, "task")}`,
-    run: (task) => send("changeTask", { ...asShown(task), operation: "remove" }),
+    run: (tasks) => changeAll({ operation: "remove" }, tasks),
   },
 ];
 

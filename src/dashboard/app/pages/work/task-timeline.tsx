@@ -1,7 +1,7 @@
 /** The timeline of a task's steps, one page at a time. */
 import { type ReactNode, useState } from "react";
 import type { TaskReference } from "../../../../index.ts";
-import type { ShownTask } from "../../../server/routes/as-shown.ts";
+import type { ShownAbandonment, ShownTask } from "../../../server/routes/as-shown.ts";
 import type { TaskView } from "../../../server/routes/task-details.ts";
 import type { StepFilter, StepReference, StepRow } from "../../../server/routes/task-steps.ts";
 import {
@@ -24,7 +24,7 @@ import { ErrorChain } from "./error-chain.tsx";
 import { PayloadCell, plural } from "./parts.tsx";
 import { PastRewinds } from "./past-rewinds.tsx";
 import { LargeResult } from "./step-result.tsx";
-import { accepts } from "./task-repairs.ts";
+import { abandonment, accepts } from "./task-repairs.ts";
 import { RewindDialog } from "./task-rewind.tsx";
 import { asShown, isFinished } from "./task-state.tsx";
 import { TaskLink } from "./task-waits.tsx";
@@ -106,7 +106,7 @@ export function Timeline(props: TimelineProps): ReactNode {
       header: "Actions",
       cell: (step) => (
         <div className="row">
-          {canRetry && <RetryFrom task={asShown({ ...view, ...task })} step={step} />}
+          {canRetry && <RetryFrom task={{ ...asShown({ ...view, ...task }), abandoned: view.abandoned }} step={step} />}
           <button type="button" onClick={() => setRewindTo(step)}>
             Rewind to here
           </button>
@@ -202,7 +202,13 @@ function Outcome({ step: { result, error } }: { step: StepRow }): ReactNode {
   );
 }
 
-function RetryFrom({ task, step: { kind, name, occurrence, state } }: { task: ShownTask; step: StepRow }): ReactNode {
+function RetryFrom({
+  task,
+  step: { kind, name, occurrence, state },
+}: {
+  task: ShownTask & ShownAbandonment;
+  step: StepRow;
+}): ReactNode {
   const retry = (): Promise<null> => post("retryTaskFrom", { ...task, kind, name, occurrence });
   return (
     <Action
@@ -214,6 +220,7 @@ function RetryFrom({ task, step: { kind, name, occurrence, state } }: { task: Sh
             ? "It runs again, and keeps its idempotency key. The later steps"
             : "It and the later steps"}{" "}
           lose their results and run again with new idempotency keys, so their side effects happen again.
+          {abandonment(task)}
         </>
       }
       run={retry}

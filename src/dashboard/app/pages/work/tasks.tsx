@@ -19,7 +19,8 @@ import {
   useSelection,
 } from "../../components/index.ts";
 import { Activity } from "./activity.tsx";
-import { FailedTaskActions } from "./failed-tasks.tsx";
+import { useBulkWork } from "./bulk-work.tsx";
+import { FailedTaskActions, FailedTaskProgress } from "./failed-tasks.tsx";
 import { IncidentTasksPage } from "./incident-tasks.tsx";
 import { KeyPauseNotice } from "./key-pause.tsx";
 import { OutageNotice } from "./outages.tsx";
@@ -144,6 +145,7 @@ function TaskList({ type }: { type: string }): ReactNode {
   const filter = { type, state, stage, prefix, ...search };
   const pager = usePager(JSON.stringify(filter));
   const selection = useSelection<ListedTask>(JSON.stringify(filter));
+  const onFailed = useBulkWork();
   const { data: summary, error } = useLive("getTaskType", { type, withSettings: true });
   const live = useLive("listTasks", { ...filter, cursor: pager.cursor }, isSearch ? SEARCH_INTERVAL_MS : 2_000);
   useContinuedSearch(isSearch ? live.data : undefined, pager);
@@ -154,7 +156,7 @@ function TaskList({ type }: { type: string }): ReactNode {
       actions={
         summary && (
           <>
-            {summary.counts.failed > 0 && <FailedTaskActions type={type} />}
+            {summary.counts.failed > 0 && <FailedTaskActions type={type} work={onFailed} />}
             <button type="button" onClick={() => navigate("tasks", { type, view: "keys" })}>
               Limits by key
             </button>
@@ -170,6 +172,7 @@ function TaskList({ type }: { type: string }): ReactNode {
         )
       }
     >
+      <FailedTaskProgress work={onFailed} />
       {summary?.paused && <Notice tone="warn">This task type is paused. Workers start no new tasks.</Notice>}
       {search.key !== undefined && <KeyPauseNotice type={type} name={search.key} />}
       {summary?.lacksWorker && <NoWorkerNotice noun="Tasks" />}

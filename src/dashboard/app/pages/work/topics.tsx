@@ -87,14 +87,15 @@ function PartitionBars({ lags }: { lags: readonly number[] }): ReactNode {
 function TopicDetails({ name }: { name: string }): ReactNode {
   const { search } = useParams();
   const pager = usePager(search);
-  const { data, error } = useLive("getTopic", { name, search, after: pager.cursor });
+  const live = useLive("getTopic", { name, search, after: pager.cursor });
+  const { data } = live;
   return (
     <Page title={name} crumbs={[TOPICS]} actions={data && <Badge>{plural(data.partitions, "partition")}</Badge>}>
       <NameTable
         path="topics"
         noun="consumer groups"
         hint="Create one with topic.group(name).process(handler)."
-        live={{ data: data?.groups, error }}
+        live={{ ...live, data: data?.groups }}
         pager={pager}
         columns={[
           {

@@ -5,6 +5,7 @@ import { readKeys } from "../../../../client/kv/multi-read.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import type { Wording } from "../../format/advice.ts";
+import { retryRefused } from "../../format/ambiguity.ts";
 import { keysOf } from "../../format/child-outcome.ts";
 import { decodeItem, PATHS, type Step } from "../../format/steps/step-format.ts";
 import { cancels, decodeHistory, decodeRecord } from "../../format/task/format.ts";
@@ -24,19 +25,17 @@ export class AbandonedChildren implements Disposable {
   #count = 0;
   #first: { readonly id: string; readonly reason: string } | undefined;
 
-  constructor(typeContext: TaskTypeContext, say: Wording = wordingOf(typeContext.store.clock)) {
+  constructor(typeContext: TaskTypeContext) {
     this.#typeContext = typeContext;
-    this.#say = say;
+    this.#say = wordingOf(typeContext.store.clock);
   }
 
   /** Returns true, and counts the task, if it must not be retried. */
-  async skips({ id, history }: FailedTask, ctx: OperationContext): Promise<boolean> {
-    // Its retry only repeats its failed cleanup steps.
-    if (history.isCancelled === true) return false;
-    const reason = await whyAbandoned(this.#typeContext, id, history, ctx);
+  async skips(task: FailedTask, ctx: OperationContext): Promise<boolean> {
+    const reason = await whyRetryIsAbandoned(this.#typeContext, task, ctx);
     if (reason === null) return false;
     this.#count += 1;
-    this.#first ??= { id, reason };
+    this.#first ??= { id: task.id, reason };
     return true;
   }
 
@@ -81,6 +80,30 @@ export class AbandonedChildren implements Disposable {
       { taskType: type },
     );
   }
+}
+
+/** @throws QuorateError `FAILED_PRECONDITION` */
+export async function refuseIfAbandoned(
+  typeContext: TaskTypeContext,
+  task: FailedTask,
+  ctx: OperationContext,
+): Promise<void> {
+  const reason = await whyRetryIsAbandoned(typeContext, task, ctx);
+  if (reason === null) return;
+  const remedy = { action: "retry", type: typeContext.type, id: task.id } as const;
+  throw retryRefused(
+    task.id,
+    (say) => `${reason}, so this work may have been replaced or undone. To run it anyway, use ${say.remedy(remedy)}`,
+  );
+}
+
+/** The retry of a cancelled task only repeats its failed cleanup steps, so it is always of use. */
+export async function whyRetryIsAbandoned(
+  typeContext: TaskTypeContext,
+  { id, history }: FailedTask,
+  ctx: OperationContext,
+): Promise<string | null> {
+  return history.isCancelled === true ? null : await whyAbandoned(typeContext, id, history, ctx);
 }
 
 /** Returns null if the task is no child, or if its retry is still of use. */

@@ -3,7 +3,7 @@
 import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
 import { QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
-import { type Advice, messageIn, refusal, type Wording } from "../../format/advice.ts";
+import { type Advice, messageIn, refusal } from "../../format/advice.ts";
 import {
   type ChildOutcome,
   decodeItem,
@@ -84,12 +84,8 @@ export async function requireChildren(
 }
 
 /** Reports a refusal that no caller receives, and rethrows any other error. */
-export function warnIfRefused(
-  { store }: TaskTypeContext,
-  error: unknown,
-  say: Wording = wordingOf(store.clock),
-): false {
+export function warnIfRefused({ store }: TaskTypeContext, error: unknown): false {
   if (!(error instanceof QuorateError) || error.code !== "FAILED_PRECONDITION") throw error;
-  logOf(store.clock).warnOnce(messageIn(say, error), "QUORATE_RETRY_REFUSED", error.message);
+  logOf(store.clock).warnOnce(messageIn(wordingOf(store.clock), error), "QUORATE_RETRY_REFUSED", error.message);
   return false;
 }
