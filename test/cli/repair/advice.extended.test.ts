@@ -266,7 +266,7 @@ test("retry --all skips the children of a parent that has moved on, and both of 
   const counted = await countFailed(member.call, { type: "replaced" });
   const { changed, skipped } = await member.call("changeTasks", { ...counted, operation: "retry" });
   assert.deepEqual([changed, skipped.length], [0, 2]);
-  assert.match(skipped[0].reason, /its parent .* is done.*use "Retry" on the page of the task/);
+  assert.match(skipped[0].reason, /its parent .* is done.*use "Retry" for this task alone/);
   const { stdout, stderr } = await task("retry replaced --all");
   assert.match(stdout, /0 retried/);
   assert.match(await follow(stderr || warnings.at(-1)), /1 retried/);

@@ -50,9 +50,12 @@ export async function startDashboard(
 }
 
 /** Counts the failed tasks that match, as "Retry all failed" does. Returns the input of `changeTasks`, but for the operation. */
-export async function countFailed(call: Call, filter: { readonly type: string; readonly prefix?: string }) {
+export async function countFailed(
+  call: Call,
+  filter: { readonly type: string; readonly prefix?: string },
+): Promise<Omit<Input<"changeTasks">, "operation">> {
   const { tasks } = await call("findTasks", { ...filter, state: "failed" });
-  return { ...filter, state: "failed" as const, tasks: tasks.map(({ id, state, asOf }) => ({ id, state, asOf })) };
+  return { ...filter, state: "failed", tasks: tasks.map(({ id, state, asOf }) => ({ id, state, asOf })) };
 }
 
 export function post(url: string, input: unknown, headers: Record<string, string> = {}): Promise<Response> {

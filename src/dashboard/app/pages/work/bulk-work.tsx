@@ -54,7 +54,8 @@ export function useBulkWork(): BulkWork {
       refresh();
       const { changed, needless, failures } = outcome;
       const stopped = changed + needless + failures.length < tasks.length ? "Stopped. " : "";
-      const summary = stopped + progress(changed) + describeRest(outcome);
+      const rest = describeRest(outcome);
+      const summary = stopped + (rest === "" ? progress(changed) : `${done} ${plural(changed, "task")}${rest}`);
       setStatus(`${stopped}${progress(changed)}.`);
       if (failures.length === 0) return summary;
       setReport({ summary, failures });

@@ -90,10 +90,11 @@ export async function refuseIfAbandoned(
 ): Promise<void> {
   const reason = await whyRetryIsAbandoned(typeContext, task, ctx);
   if (reason === null) return;
-  const remedy = { action: "retry", type: typeContext.type, id: task.id } as const;
+  const remedy = { action: "retry", id: task.id } as const;
   throw retryRefused(
     task.id,
-    (say) => `${reason}, so this work may have been replaced or undone. To run it anyway, use ${say.remedy(remedy)}`,
+    (say) =>
+      `${reason}, so this work may have been replaced or undone. To run it anyway, use ${say.remedy(remedy)} for this task alone`,
   );
 }
 
