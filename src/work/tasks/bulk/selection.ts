@@ -40,6 +40,8 @@ export interface Selection extends Pick<BulkOptions, "limit">, Pick<TaskScanOpti
   readonly asOf?: number | undefined;
   /** Only the tasks with these IDs, if they are still as shown. At most `TASKS_PER_CHANGE`, of one type. */
   readonly shown?: ReadonlyMap<string, Shown> | undefined;
+  /** Gets the error of each task that refuses, in place of a warning. It rethrows one that must end the call. */
+  readonly onRefused?: ((id: string, error: unknown) => void) | undefined;
   /** Leaves the unfinished relays of `tx.submit`, which `withdrawRelays` selects by the tasks that they would submit. */
   readonly skipsRelays?: boolean;
   /** A further test, which only the task's record and stage may decide. */

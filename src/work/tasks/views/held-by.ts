@@ -22,6 +22,7 @@ import { overrideAt } from "../store/options/override-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { storedTypeLimits } from "../store/type-usage.ts";
 import { formerWorkAhead } from "../submit/unique-start.ts";
+import { certainlyAhead } from "./certain-order.ts";
 
 const MAX_NAMED = 3;
 const MAX_COUNTED = 1_000;
@@ -158,11 +159,14 @@ async function readKeyHold(
     if (isAdmitted) return NOBODY;
     const nextRead = (): ReadOptions => ctx.callOptions();
     const holders = slots.kvs.slice(0, MAX_NAMED).map((each) => textOfPart(each.key.split("/").at(-1) ?? ""));
-    const messages = waiting.kvs.slice(0, MAX_NAMED - holders.length);
+    const position = { backlog, peers: keys.keyedMessage(limitKey, priority, ""), own: earlier.rangeEnd };
+    const certain = await certainlyAhead(typeContext, { ...position, front: waiting.kvs }, MAX_COUNTED, ctx);
+    const messages = (certain?.first ?? waiting.kvs).slice(0, MAX_NAMED - holders.length);
     const first = await Promise.all(messages.map((message) => taskOfMessage(typeContext, message, nextRead)));
     const tasks = [...holders, ...first.flatMap((task) => task?.id ?? [])].map((each) => ({ type, id: each }));
-    const count = taken.count + waiting.count;
-    return { tasks, ahead: Math.min(count, MAX_COUNTED), ...(count > MAX_COUNTED && { isLowerBound: true }) };
+    const count = taken.count + (certain ?? waiting).count;
+    const isLowerBound = count > MAX_COUNTED || certain !== undefined;
+    return { tasks, ahead: Math.min(count, MAX_COUNTED), ...(isLowerBound && { isLowerBound }) };
   };
   const limits = { ...defaultsOf(typeContext), ...overrideAt(override.kvs, store.clock.wallClock()) };
   const { concurrency, rate, pausedUntil: until } = limits;

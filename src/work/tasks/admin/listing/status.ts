@@ -83,7 +83,10 @@ export interface TaskHold {
   readonly tasks: readonly TaskReference[];
   /** The number of tasks ahead, including `tasks`. */
   readonly ahead: number;
-  /** Set if counting has stopped: at 1,000 tasks of a key, or after 64 dependencies. */
+  /**
+   * Set if counting has stopped: at 1,000 tasks of a key, or after 64 dependencies. Also set if tasks of the key have
+   * returned from a wait, because they are admitted in no fixed order. Only those that are certainly ahead then count.
+   */
   readonly isLowerBound?: true;
 }
 

@@ -131,13 +131,14 @@ export async function cancelAllWithDescendants(
   }
 }
 
-/** Cancels those of the tasks that have failed and that `confirm` accepts, and returns their number. Warns of refusals. */
+/** Cancels those of the tasks that have failed and that `confirm` accepts, and returns their number. */
 export async function cancelAllFailed(
   typeContext: TaskTypeContext,
   ids: readonly string[],
   ctx: OperationContext,
   confirm: Confirm,
   keepSteps = false,
+  onRefused = (_id: string, error: unknown): void => void warnIfRefused(typeContext, error),
 ): Promise<number> {
   const selected: StoredTask[] = [];
   for (const task of await readTasks(typeContext, ids, false, ctx)) {
@@ -149,12 +150,10 @@ export async function cancelAllFailed(
   const cancel = async (task: StoredTask): Promise<void> => {
     const markers = await readMarkers(typeContext, [task.id], ctx);
     parents.add(task.id);
-    if (
-      !(await cancelFailed(typeContext, task, ctx, keepSteps).catch((error: unknown) =>
-        warnIfRefused(typeContext, error),
-      ))
-    )
-      return void parents.delete(task.id);
+    const isCancelled = await cancelFailed(typeContext, task, ctx, keepSteps).catch((error: unknown) =>
+      onRefused(task.id, error),
+    );
+    if (isCancelled !== true) return void parents.delete(task.id);
     for (const marker of markers) before.add(marker);
   };
   try {
