@@ -7,7 +7,8 @@ export type InContext = <T>(run: () => T) => T;
 interface Resource {
   runInAsyncScope<T>(run: () => T): T;
   asyncId(): number;
-  triggerAsyncId(): number;
+  /** Deno lacks it. */
+  triggerAsyncId?(): number;
 }
 
 type ResourceClass = new (type: string) => Resource;
@@ -34,7 +35,7 @@ function resourceClass(): ResourceClass | undefined {
  */
 function emptyResource(Class: ResourceClass): Resource {
   const resource = new Class("QuorateRoot");
-  const ids: unknown[] = [resource.asyncId(), resource.triggerAsyncId()];
+  const ids: unknown[] = [resource.asyncId(), resource.triggerAsyncId?.()];
   for (const key of Object.getOwnPropertySymbols(resource)) {
     if (!ids.includes(Reflect.get(resource, key))) Reflect.deleteProperty(resource, key);
   }
