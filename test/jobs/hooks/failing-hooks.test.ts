@@ -165,6 +165,50 @@ for (const kind of ["run", "step"] as const) {
   });
 }
 
+test("a workflow that its run hook has failed keeps its steps and messages for a retry", async () => {
+  let isBroken = false;
+  const { world, run, start } = setUp({ run: (_, next) => (isBroken ? assert.fail("no connection") : next()) });
+  let charges = 0;
+  const { handle, result } = await start(async (_, task) => [
+    await task.step("charge", () => ++charges),
+    await task.receive("answer"),
+  ]);
+  await world.advance(5_000);
+  isBroken = true;
+  await run(handle.send("answer", 42));
+  await assert.rejects(result(), { message: /no connection/ });
+  isBroken = false;
+  await run(handle.retry());
+  assert.deepEqual(await result(), [1, 42]);
+});
+
+test("a run hook that fails after a continuation or a cleanup repeats the run, but no step", async () => {
+  const failed = new Set();
+  const { world, run, start } = setUp({
+    async run(call, next) {
+      await next();
+      if (call.outcome !== "suspended" && !failed.has(call.outcome)) assert.fail([...failed.add(call.outcome)].join());
+    },
+  });
+  const calls = [];
+  const { handle, result } = await start(async (round, task) => {
+    await task.step("work", () => calls.push(round));
+    if (round === 1) await task.continueWith(2);
+    task.onCancel("undo", () => calls.push("undo"));
+    await task.receive("never");
+  });
+  await world.advance(5_000);
+  await run(handle.cancel());
+  await assert.rejects(result(), { code: "TASK_CANCELLED" });
+  assert.deepEqual(
+    [calls, [...failed]],
+    [
+      [1, 2, "undo"],
+      ["continued", "done"],
+    ],
+  );
+});
+
 test("a slow run hook does not disturb a replay or a cleanup", async () => {
   const { world, run, sleep, start, warnings } = setUp({
     async run(_, next) {

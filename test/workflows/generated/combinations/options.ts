@@ -33,6 +33,9 @@ export const OPTIONS: Record<string, (random: SeededRandom, library: MemoryLibra
   {
     "QuorateOptions.sessionTtlMs": () => ({ client: { sessionTtlMs: 4_000 } }),
     "QuorateOptions.outageTimeoutMs": () => ({ client: { outageTimeoutMs: 1_000 } }),
+    "QuorateOptions.hooks": (random) => ({
+      client: { hooks: { run: (_, next) => next(), step: (_, next) => next(), cacheRuns: random.bernoulli(0.5) } },
+    }),
     "TaskStepDefaults.attempts": (random) => ({
       type: { steps: { attempts: pick(random, [1, 3, "inherit"] as const) } },
     }),
