@@ -267,6 +267,8 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
    *
    * To compensate a failure too, pass the same name and the same function object to `step` in the `catch` block. The
    * cleanup then does not run if that step has succeeded, and otherwise uses its `key`.
+   *
+   * `run` has the `AsyncLocalStorage` context of this call. A transaction that ends before the cleanup must not enclose it.
    */
   onCancel(this: void, name: string, run: (step: RunningStep) => unknown, options?: TaskStepOptions): void;
   /**
