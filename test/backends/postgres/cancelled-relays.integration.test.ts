@@ -139,6 +139,18 @@ describe("bulk operations and the relays of tx.submit", { skip: missing(POSTGRES
     }
   }
 
+  test("a failed task stays replaced by a relay that is cancelled", async (t) => {
+    const { q, transact } = await open(t);
+    const type = q.tasks.type("reminder", { attempts: 1 });
+    const worker = type.work(() => Promise.reject(new Error("down"))).on("failed", () => {});
+    const monday = await type.submit("Monday", { unique: replacing });
+    await assert.rejects(monday.result(WAIT), { code: "TASK_FAILED" });
+    await worker.drain();
+    await transact((tx) => tx.submit(type, "Friday", { unique: replacing, ...LATER }));
+    assert.equal(await type.cancelAll(), 1);
+    await assert.rejects(monday.retry(), /has replaced it/);
+  });
+
   test("a purge ends an earlier relay that waits for capacity in its key's slot", async (t) => {
     const { q, transact } = await open(t);
     const type = q.tasks.type("reminder", { maxLength: 1 });

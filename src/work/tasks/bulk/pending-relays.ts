@@ -20,15 +20,15 @@ import { scanTasks } from "../admin/listing/list.ts";
 import { scanRange } from "../admin/listing/record-scan.ts";
 import { indexSource, taskOfMessage } from "../admin/listing/sources.ts";
 import { STATE_OF, type StoredTask, type TaskStage } from "../format/stage.ts";
-import { isRecordOf } from "../format/task/format.ts";
+import { isOpenAt, isRecordOf } from "../format/task/format.ts";
 import { encodeLimitKey } from "../format/task/keys.ts";
 import type { OpenRecord } from "../format/task/record.ts";
 import { isReceipt, isSubmittingType, recipientTypeOf, submittingTypeOf } from "../format/task/sending-task.ts";
-import { decodeMarker, holdsKey } from "../format/unique-marker.ts";
+import { decodeMarker, holdsKey, revokePermits } from "../format/unique-marker.ts";
 import { readRecords } from "../store/dependencies.ts";
 import { readOpenHistory } from "../store/history.ts";
 import type { SubmitOptions } from "../store/options/options.ts";
-import { changeTasks, TASKS_PER_CHANGE, type TaskChange } from "../store/stored-task.ts";
+import { changeTasks, commit, TASKS_PER_CHANGE, type TaskChange } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { uniqueLookups } from "../store/unique-lookups.ts";
 import type { RelayInput } from "../submit/relay.ts";
@@ -140,7 +140,7 @@ async function withdraw(
   await dropCounted(newest);
 }
 
-/** Ends what the relay would replace, which would otherwise run in its place: its key's earlier relays, and the holder. */
+/** Ends what the relay would replace, which would otherwise run in its place: its key's earlier relays, the holder, and retries. */
 async function cancelReplaced(relays: TaskTypeContext, relay: PendingRelay, withdrawal: Withdrawal): Promise<void> {
   const { ctx } = withdrawal;
   const { id, unique } = relay.options;
@@ -152,16 +152,22 @@ async function cancelReplaced(relays: TaskTypeContext, relay: PendingRelay, with
     record.state === "open" && record.messageId < relay.record.messageId;
   for await (const ids of relaysAhead(relays, relay, ctx)) await drop(relays, ids, withdrawal, isEarlier);
 
-  const markerKey = keys.uniqueMarker(keyPart(unique.key, "a unique key"));
+  const name = keyPart(unique.key, "a unique key");
+  const markerKey = keys.uniqueMarker(name);
   const found = await (state.uniqueLookups ??= uniqueLookups(target)).read({ markerKey, id: undefined }, ctx);
   const holder = decodeMarker(found.get(markerKey));
-  if (holder === null || !holdsKey(target, holder, found)) return;
   // If the relay has run meanwhile, the holder is its own task or a later one.
   const [recordKey, receiptKey] = [relays.keys.record(relay.id), relays.keys.checkpoint(relay.id)];
   const own = await readKeys(store, [recordKey, receiptKey], ctx);
   if (!isRecordOf(own.get(recordKey)?.value ?? "", relay.record.messageId) || isReceipt(own.get(receiptKey)?.value))
     return;
-  await cancelTasks(target, [holder.id], ({ recordKv }) => isRecordOf(recordKv.value, holder.messageId), ctx);
+  if (holder !== null && holdsKey(target, holder, found))
+    await cancelTasks(target, [holder.id], ({ recordKv }) => isRecordOf(recordKv.value, holder.messageId), ctx);
+  const hasNotRun = [
+    isOpenAt(recordKey),
+    comparison(receiptKey, { modRevision: own.get(receiptKey)?.modRevision ?? 0 }),
+  ];
+  await commit(target, [revokePermits(keys, name, hasNotRun)], ctx);
 }
 
 /** Yields the IDs of the relays before this one in its key's backlog, and then of the one that has the key's slot. */
