@@ -24,6 +24,7 @@ const OTHER_WRITERS = {
   "run/steps/group-settling.ts": "the wait for a group",
   "run/steps/late-work.ts": "the delay of a suspension, among the steps",
   "store/steps/groups.ts": "the stop of a group",
+  "submit/relay-order.ts": "the mark of a submission that has passed relays",
   "worker/attempt/attempt.ts": "the application's keys, through the guard",
   "worker/attempt/finish.ts": "the chunks that a transition has returned for the parent",
   "worker/services/copy-sweeper.ts": "the deletion of unused copies of outcomes",
