@@ -21,6 +21,14 @@ export async function loadVersion(root) {
 /** Leaves out the defaults, the numbers of leases and revisions, and the former holders, retry permits and relays' marks, which 0.13 lacks. */
 function comparable(name, value) {
   if (typeof value === "bigint" || name.endsWith("Revision")) return value > 0 || undefined;
+  // For `replacedBy`, the ending of a replaced task reads its entry, where 0.13 reads the marker.
+  if (
+    name === "success" &&
+    value.length === 1 &&
+    value[0].type === "range" &&
+    /\/\/unique\/(?!passed)/.test(value[0].request.key)
+  )
+    return "the read of a unique key";
   if (Array.isArray(value))
     return value.filter((op) => !/\/\/unique\/(former|retry|passed)\//.test(op.request?.key ?? op.key));
   return value === "" || value === false ? undefined : value;
