@@ -5,7 +5,7 @@ import { type Scenario, scenario } from "./scenario.ts";
 
 const UPGRADE = ["upgrade", "quorate", CURRENT.chart, "--reuse-values", "--wait", "--timeout=480s"];
 
-/** Installs the release as the deployer, runs `upgrade` under the load of that release's clients, and checks the result. */
+/** Installs the release, runs `upgrade` as the deployer under the load of that release's clients, and checks the result. */
 async function checkUpgrade(
   { k8s, startLoad }: Scenario,
   upgrade: (deployer: Namespace) => Promise<unknown>,
@@ -13,7 +13,7 @@ async function checkUpgrade(
   const images = async () => (await k8s.members()).map(({ spec }) => spec.containers[0].image);
   const deployer = await k8s.deployer();
   await assert.rejects(deployer.get("nodes"), /Forbidden/);
-  await deployer.install({}, RELEASED);
+  await k8s.install({}, RELEASED);
   await deployer.helm("upgrade", "quorate", RELEASED.chart, "--reuse-values", "--set=clusterState=existing");
   assert.deepEqual(await images(), Array(3).fill(`quorate:${RELEASED.tag}`));
   await startLoad({ version: RELEASED });

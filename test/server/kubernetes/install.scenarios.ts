@@ -1,7 +1,7 @@
 import assert from "node:assert/strict";
 import { parse } from "yaml";
 import { blocksOf } from "./manual.ts";
-import { RELEASED } from "./namespace.ts";
+import { CURRENT, RELEASED } from "./namespace.ts";
 import { scenario } from "./scenario.ts";
 
 scenario("the manual installs a cluster that serves both Services", async ({ k8s, startLoad }) => {
@@ -26,4 +26,17 @@ scenario("a rolling restart with TLS loses no write and no lock", async ({ k8s, 
     assert.notEqual(metadata.uid, before[index].metadata.uid, `${metadata.name} was not replaced`);
   }
   await k8s.exec("quorate-0", "endpoint", "health", "--cluster");
+});
+
+scenario("the manual's Role lets Helm upgrade, roll back and uninstall with --wait", async ({ k8s }) => {
+  await k8s.install();
+  const upgrade = ["upgrade", "quorate", CURRENT.chart, "--reuse-values", "--wait"];
+  // This removes the Job's objects.
+  await k8s.helm(...upgrade);
+  const deployer = await k8s.deployer();
+  await deployer.helm(...upgrade);
+  await deployer.helm("rollback", "quorate", "--wait");
+  await deployer.helm("uninstall", "quorate", "--wait");
+  assert.deepEqual((await k8s.get("statefulsets,services")).items, []);
+  assert.equal((await k8s.get("persistentvolumeclaims")).items.length, 3);
 });

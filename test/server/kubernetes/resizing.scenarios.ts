@@ -54,3 +54,16 @@ scenario("one member with TLS grows to three", async ({ k8s, startLoad }) => {
   for (const index of [1, 2]) await k8s.shell(commands("Adding a member", index).replace("http:", "https:"));
   await assertVoters(k8s, 3);
 });
+
+scenario("the manual brings back the voters that kubectl scale has stopped", async ({ k8s, startLoad }) => {
+  await k8s.install();
+  await k8s.exec("quorate-0", "put", "key", "value");
+  await k8s.kubectl("scale", "statefulset/quorate", "--replicas=1");
+  await k8s.kubectl("wait", "--for=delete", "pod/quorate-1", "pod/quorate-2", "--timeout=120s");
+  await assert.rejects(k8s.helm(...UPGRADE, "--set=members=3"), /conflict.*\.spec\.replicas/);
+
+  await k8s.follow("Changing the number of replicas");
+  await assertVoters(k8s, 3);
+  assert.match(await k8s.exec("quorate-0", "get", "key"), /value/);
+  await startLoad();
+});

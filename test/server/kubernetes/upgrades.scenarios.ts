@@ -47,6 +47,21 @@ scenario("an upgrade beside a failed member is refused, and the manual's repair 
   for (const { metadata } of await k8s.members()) assert.equal(metadata.annotations.repaired, "yes");
 });
 
+scenario("the manual's rollback undoes a stuck rollout without an outage", async ({ k8s, startLoad }) => {
+  await k8s.install();
+  await startLoad();
+  await k8s.helm(...UPGRADE, "--set=image.tag=missing,image.pullPolicy=Never");
+  const isStuck = async () => assert.match((await containersOf(k8s))[2].image, /missing/);
+  await eventually("quorate-2 has the missing image", isStuck, WAIT);
+
+  const repair = blocksOf("Upgrades and restarts")[1].replace(/^helm upgrade .*/m, "helm rollback quorate");
+  await k8s.shell(repair, { "quorate-0": "quorate-2" });
+  await k8s.rolledOut();
+  for (const { image } of await containersOf(k8s)) assert.equal(image, `quorate:${CURRENT.tag}`);
+  // If the manual's commands had left a field with another owner, Helm would refuse to change it.
+  await k8s.helm(...UPGRADE);
+});
+
 scenario("a cluster never bootstraps again after a rollback, but a new one does", async ({ k8s, connect }) => {
   await k8s.helm("install", "quorate", CURRENT.chart, "--set=insecure=true,image.tag=missing,image.pullPolicy=Never");
   await k8s.helm("upgrade", "quorate", CURRENT.chart, "--reset-values");
