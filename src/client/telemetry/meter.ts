@@ -19,7 +19,7 @@ interface Connection {
 const connections = new WeakMap<MeterProvider, Connection>();
 let monitorSink: TimingSink | undefined;
 
-export function setMonitorSink(sink: TimingSink | undefined): void {
+export function setMonitorSink(sink: TimingSink): void {
   monitorSink = sink;
 }
 

@@ -1,12 +1,10 @@
 /** Renders the client's metrics in Prometheus' text format, without an OpenTelemetry SDK. */
-import type { Store } from "../../client/connection/store.ts";
-import { type Attributes, OBSERVED } from "../../client/telemetry/instruments.ts";
-import { collect, type TimingSink } from "../../client/telemetry/meter.ts";
-import { logOf } from "../../shared/arguments/warning.ts";
+import { type Attributes, OBSERVED, type Sample } from "../../client/telemetry/instruments.ts";
+import type { TimingSink } from "../../client/telemetry/meter.ts";
 import { type Histogram, type Labels, Metrics } from "../../shared/metrics/metrics.ts";
 
 /** Like the counters, the histograms belong to the process. */
-const timings = new Metrics();
+export const timings: Metrics = new Metrics();
 const families = new Map<string, (labels: Labels) => Histogram>();
 
 export const timingSink: TimingSink = ({ name, description, buckets }, attributes) => {
@@ -16,17 +14,14 @@ export const timingSink: TimingSink = ({ name, description, buckets }, attribute
   return (seconds) => histogram.observe(seconds);
 };
 
-export async function exposition(store: Store): Promise<string> {
-  const samples = await collect([store], (message) =>
-    logOf(store.clock).warnOnce(message, "QUORATE_METRICS", message.split(": ")[0]),
-  );
+export function exposition(samples: readonly Sample[]): string {
   const page = new Metrics();
   for (const [name, { type, unit, description }] of Object.entries(OBSERVED)) {
     page.collected(type, prometheusName(name, type, unit), description, () =>
       samples.filter(([each]) => each === name).map(([, attributes, value]) => [labelsOf(attributes), value]),
     );
   }
-  return page.text() + timings.text();
+  return page.text();
 }
 
 export function prometheusName(name: string, type: "counter" | "gauge" | "histogram", unit: string): string {

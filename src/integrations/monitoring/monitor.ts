@@ -3,11 +3,11 @@ import type { IncomingMessage, ServerResponse } from "node:http";
 import type { Store } from "../../client/connection/store.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
 import { errorType } from "../../client/telemetry/attributes.ts";
-import { setMonitorSink, stepDurations } from "../../client/telemetry/meter.ts";
+import { type Histograms, monitorSourceOf } from "../../client/telemetry/monitor-source.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
-import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
+import { checkOptions, invalidArgument, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { exposition, timingSink } from "./exposition.ts";
+import { exposition, timingSink, timings } from "./exposition.ts";
 import { recordStepDuration } from "./step-durations.ts";
 
 /** Options of `createMonitor`. */
@@ -30,6 +30,7 @@ type Reply = readonly [status: number, body: string];
 
 const MONITOR: Spec<MonitorOptions> = { isReady: is.callback, stepDurations: is.boolean };
 const PROBE_TIMEOUT_MS = 2_000;
+const HISTOGRAMS: Histograms = { sink: timingSink, recordStep: recordStepDuration, text: () => timings.text() };
 const OK: Reply = [200, "ok\n"];
 
 /**
@@ -42,11 +43,16 @@ const OK: Reply = [200, "ok\n"];
  */
 export function createMonitor(client: { readonly store: Store }, options: MonitorOptions = {}): Monitor {
   is.objectWith("a client from await start() or connect()", "store")(client, "createMonitor", "client");
-  const { isReady = () => true, stepDurations: timesSteps } = checkOptions("createMonitor", options, MONITOR);
+  const { isReady = () => true, stepDurations = false } = checkOptions("createMonitor", options, MONITOR);
   const { store } = client;
-  setMonitorSink(timingSink);
-  if (timesSteps === true) stepDurations.record = recordStepDuration;
-  const metrics = coalesced(() => exposition(store));
+  const source = monitorSourceOf(store);
+  if (source === undefined) {
+    throw invalidArgument(
+      "createMonitor: the client is not from this release of quorate, so its metrics cannot be read: import both from one installation (see npm ls quorate)",
+    );
+  }
+  const histograms = source.record(HISTOGRAMS, { stepDurations });
+  const metrics = coalesced(async () => exposition(await source.collect(store)) + histograms.text());
   const checkStore = coalesced(() => probe(store));
   const routes = new Map<string, () => Promise<Reply>>([
     ["/metrics", async () => [200, await metrics()]],
