@@ -39,7 +39,7 @@ export function rethrowWithFlags(error: unknown, password = ""): never {
     error.message = error.message
       .replace(/^connect: /, "")
       .replace(
-        /run npm install ([^\s,]+).*/,
+        /run npm install ([^\s,]*[^\s,.]).*/,
         "run npm install $1, or npm install -g $1 if quorate is installed globally",
       )
       .replace("sessionTtlMs", "--ttl (in ms)")

@@ -26,7 +26,8 @@ export async function loadPeer<Module>(specifier: string, alternative?: string):
     const name = specifier.split("/", specifier.startsWith("@") ? 2 : 1).join("/");
     const detail = isMissing(cause) ? "" : ` (${String(cause).split("\n", 1)[0]})`;
     const remedy = `run npm install ${name}${alternative === undefined ? "" : `, or ${alternative}`}`;
-    const message = `cannot load the package ${name}${detail}: ${remedy}`;
+    const traced = isMissing(cause) ? `. If only a deployed build lacks it, add import "${name}" to your code` : "";
+    const message = `cannot load the package ${name}${detail}: ${remedy}${traced}`;
     throw new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause });
   }
 }

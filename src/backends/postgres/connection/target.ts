@@ -8,8 +8,8 @@ import type { DriverClass, DriverClient } from "../../../client/drivers/postgres
 import { EXAMPLE, PostgresUrl } from "../../../client/drivers/postgres/url.ts";
 import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
-import { loadPeer } from "../../../shared/node/peer-dependency.ts";
 import { isOverLimit, markFailedLogin } from "./errors.ts";
+import { loadDriver } from "./load-driver.ts";
 import { Logins, type PasswordFunction } from "./logins.ts";
 import { Connection, type PgClient } from "./pg.ts";
 
@@ -77,7 +77,7 @@ export async function diallerFor(target: PostgresTarget, tls?: TlsOptions, main?
 }
 
 async function loadClient(): Promise<DriverClass> {
-  return (await loadPeer<{ readonly Client: DriverClass }>("pg")).Client;
+  return (await loadDriver<{ readonly Client: DriverClass }>()).Client;
 }
 
 async function fromUrl(url: string, tls: TlsOptions | undefined): Promise<Configured> {
