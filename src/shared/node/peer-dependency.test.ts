@@ -8,7 +8,7 @@ import { loadPeer, searchPeersIn } from "./peer-dependency.ts";
 test("the error for a missing peer dependency includes the install command", async () => {
   await assert.rejects(loadPeer("@absent/peer/sub"), {
     code: "FAILED_PRECONDITION",
-    message: /npm install @absent\/peer\. If only a deployed build lacks it, add import "@absent\/peer" to your code$/,
+    message: /npm install @absent\/peer\. If only a Next.js build lacks it, import "@absent\/peer\/sub" in your code/,
   });
 });
 

@@ -26,7 +26,9 @@ export async function loadPeer<Module>(specifier: string, alternative?: string):
     const name = specifier.split("/", specifier.startsWith("@") ? 2 : 1).join("/");
     const detail = isMissing(cause) ? "" : ` (${String(cause).split("\n", 1)[0]})`;
     const remedy = `run npm install ${name}${alternative === undefined ? "" : `, or ${alternative}`}`;
-    const traced = isMissing(cause) ? `. If only a deployed build lacks it, add import "${name}" to your code` : "";
+    const traced = isMissing(cause)
+      ? `. If only a Next.js build lacks it, import "${specifier}" in your code, and list the package in serverExternalPackages`
+      : "";
     const message = `cannot load the package ${name}${detail}: ${remedy}${traced}`;
     throw new QuorateError("FAILED_PRECONDITION", GrpcStatus.failedPrecondition, message, { cause });
   }
