@@ -45,7 +45,7 @@ const FILES = {
 };
 
 /** Returns a folder that has nothing but the build's output. */
-async function deploy(t: TestContext, serverExternalPackages: string[]): Promise<Application> {
+async function deploy(t: TestContext, serverExternalPackages: readonly string[]): Promise<Application> {
   const app = new Application(t, NEXT);
   execFileSync("cp", ["-aln", join(PG.directory, "node_modules"), app.directory]);
   app.copyFrom("docs/jobs/nextjs.md");
@@ -92,7 +92,7 @@ async function serve(t: TestContext, host: Application, env: object) {
 for (const [name, externals] of [
   ["bundled", []],
   ["not bundled", ["quorate"]],
-]) {
+] as const) {
   test(`a standalone build in which quorate is ${name}`, { skip }, async (t) => {
     const host = await deploy(t, externals);
 
