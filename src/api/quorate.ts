@@ -54,6 +54,7 @@ import { orderWritesThrough } from "../client/session/ordered-writes.ts";
 import { DEFAULT_TTL_MS, Session, type SessionOptions } from "../client/session/session.ts";
 import { SharedSession } from "../client/session/shared-session.ts";
 import { observePartitions } from "../client/telemetry/meter.ts";
+import { attachMonitorSource } from "../client/telemetry/monitor-source.ts";
 import { rememberPartitions } from "../client/telemetry/partition-metrics.ts";
 import type { Logger } from "../environment.ts";
 import { checkOptions, ignoringFalsy, nested, type Rule, rule, type Spec } from "../shared/arguments/check.ts";
@@ -191,6 +192,7 @@ export class Quorate implements AsyncDisposable {
     this.tcc = new Tcc(this.#session);
     this.services = new Services(this.#session);
     this.transactions = new Transactions(store, this.#session, transactions);
+    attachMonitorSource(store);
     warnBeforeQuota(store);
     logOf(store.clock).attach(logger);
   }
