@@ -104,6 +104,16 @@ export const INTENDED: readonly Intended[] = [
     changelog: "A retry takes its unique key again.",
     plan: '{"script":[{"kind":"step","label":99,"name":"n99","fails":"until retry","error":"nonRetryable"}],"calls":[{"label":1,"delayMs":1000,"actions":["order.retry()","orders.submit()"]}],"unique":"finished"}',
   },
+  // The successor still waits when it is cancelled itself, so it has added no members.
+  {
+    part: "workflows",
+    scenario: /unique: "finished".*t\.group\(.*order\.cancel\(\); orders\.submit/s,
+    fact: /^tasks\.cancelAll\(\{ labels, unfinished \}\)/,
+    older: /^(task again\S+#\d+[^:]*: cancelled.*\n?)+$/,
+    newer: /^(task again\S+#\d+[^:]*: \(none\)\n?)+$/,
+    changelog: "A task with a unique key starts only when the key's former holders have ended.",
+    plan: '{"script":[{"kind":"call","label":0,"name":"group0","type":"child","script":[{"kind":"onCancel","label":1,"name":"n1"},{"kind":"sleep","label":2,"name":"n2","ms":40}]}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["order.cancel()","orders.submitAll()"]},{"label":2,"after":0,"delayMs":100,"actions":["tasks.cancelAll({ labels, unfinished })"]}],"continues":true,"unique":"finished"}',
+  },
   // Coordination
   {
     part: "coordination",
@@ -175,6 +185,17 @@ export const INTENDED: readonly Intended[] = [
     changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["orders.purge({ waiting })"]}]}',
   },
+  // The purge misses the parent but deletes its child, which no worker has started. That fails the call.
+  {
+    part: "short waits",
+    scenario: /shipments: "nowhere".*task\.call\(/s,
+    fact: "tasks.purge({ labels, waiting }) during a short wait",
+    older: /^result: \d+\ntask w0 from a short wait: \(none\)$/,
+    newer: /^result: \d+\ntask w0 from a short wait: failed by the library[^\n]*$/,
+    holds: (difference) => missed(difference) === 1,
+    changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
+    plan: '{"script":[{"kind":"call","label":0,"name":"n0","type":"child","script":[]}],"calls":[{"label":3,"after":0,"delayMs":100,"actions":["tasks.purge({ labels, waiting })"]}],"shipments":"nowhere"}',
+  },
   {
     part: "short waits",
     scenario: /await/,
@@ -190,8 +211,9 @@ export const INTENDED: readonly Intended[] = [
     part: "short waits",
     scenario: /order\.cancel\(\); order\.remove\(\)/,
     fact: "order.remove() during a short wait",
-    older: /^result: true(\ntask w0\b.*: \(none\))+$/,
-    newer: /^result: false\ntask w0 from a short wait: cancelled/,
+    // A later message then finds the cancelled task.
+    older: /^result: true(\nmessage w0\/\S+: TASK_UNKNOWN)*(\ntask w0\b.*: \(none\))+$/,
+    newer: /^result: false(\nmessage w0\/\S+: TASK_FINISHED)*\ntask w0 from a short wait: cancelled/,
     changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","order.remove()"]}]}',
   },
