@@ -18,6 +18,8 @@ const PEERS = {
 
 /** The other packages with which the manual shows Quorate. */
 const OTHERS = [
+  "@sentry/node",
+  "ai",
   "bullmq",
   "drizzle-orm",
   "hono",
