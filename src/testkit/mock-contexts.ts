@@ -3,10 +3,11 @@
 import { checkOptions, invalidArgument, type Spec, STRICT } from "../shared/arguments/check.ts";
 import { asContext } from "../shared/arguments/context.ts";
 import * as is from "../shared/arguments/rules.ts";
+import { nodeClock } from "../shared/node/clock.ts";
 import type { TaskMessages } from "../work/tasks/format/task/message-types.ts";
 import { TASK_INFO } from "../work/tasks/format/task/task-info.ts";
 import type { TaskReceiveOptions } from "../work/tasks/run/context.ts";
-import { HOST_TIMERS, pipe } from "../work/tasks/run/steps/pipe.ts";
+import { pipe } from "../work/tasks/run/steps/pipe.ts";
 import type {
   ChildHandle,
   RunningStep,
@@ -94,7 +95,7 @@ export function mockStep(members?: Partial<RunningStep>): RunningStep {
   const step: RunningStep = {
     ...sharedDefaults(),
     key: "step",
-    pipe: (name, parts) => pipe(step, HOST_TIMERS, name, parts),
+    pipe: (name, parts) => pipe(step, nodeClock, name, parts),
   };
   return replaceMembers("mockStep", step, members);
 }

@@ -3,7 +3,8 @@
 import { GrpcStatus, QuorateError } from "../../../errors.ts";
 import type { ClassRegistry } from "../../../shared/arguments/classes.ts";
 import { asContext } from "../../../shared/arguments/context.ts";
-import { HOST_TIMERS, pipe } from "../../../work/tasks/run/steps/pipe.ts";
+import { nodeClock } from "../../../shared/node/clock.ts";
+import { pipe } from "../../../work/tasks/run/steps/pipe.ts";
 import { logTextOf } from "../../../work/tasks/worker/attempt/log-text.ts";
 import { RUN_ID } from "../../../work/tasks/worker/attempt/run-id.ts";
 import { type IsolatedStep, type Kind, MEMBERS } from "../contexts.ts";
@@ -52,7 +53,7 @@ export class RemoteContext {
     if (kind === "message") getter("held", () => !this.#hasEnded && !this.#controller.signal.aborted);
     if (kind === "step") {
       const step = context as IsolatedStep;
-      step.pipe = (name, parts) => pipe(step, HOST_TIMERS, name, parts);
+      step.pipe = (name, parts) => pipe(step, nodeClock, name, parts);
     }
     if (kind === "task") {
       getter("state", () => {

@@ -10,19 +10,9 @@ const JOIN_MS = 100;
 /** In UTF-16 code units. JSON needs up to 6 bytes for one, encryption adds a third, and an entry has at most 256 KiB. */
 const MAX_ENTRY_LENGTH = 16_384;
 
-type Timers = Pick<Clock, "after">;
-
-/** For callers without a client. */
-export const HOST_TIMERS: Timers = {
-  after(delayMs, run) {
-    const timer = setTimeout(run, delayMs);
-    return { cancel: () => clearTimeout(timer) };
-  },
-};
-
 export async function pipe(
   { append, signal }: Pick<RunningStep, "append" | "signal">,
-  timers: Timers,
+  clock: Clock,
   name: string,
   parts: AsyncIterable<string>,
 ): Promise<string> {
@@ -30,7 +20,7 @@ export async function pipe(
     throw invalidArgument(`step.pipe: parts is ${describe(parts)}; give an async iterable of strings`);
   signal.throwIfAborted();
   const stopped = Promise.withResolvers<never>();
-  const writer = new JoiningWriter(async (entry) => await append(name, entry), timers, stopped.reject);
+  const writer = new JoiningWriter(async (entry) => await append(name, entry), clock, stopped.reject);
   // A source may hang after an abort, or end without an error although its text is incomplete.
   const onAbort = (): void => writer.fail(signal.reason);
   signal.addEventListener("abort", onAbort);
@@ -63,7 +53,7 @@ async function copy(parts: AsyncIterable<string>, writer: JoiningWriter): Promis
 class JoiningWriter {
   hasFailed = false;
   readonly #append: (entry: string) => Promise<void>;
-  readonly #timers: Timers;
+  readonly #clock: Clock;
   readonly #onFailure: (error: unknown) => void;
   #pending = "";
   #hasEnded = false;
@@ -71,9 +61,9 @@ class JoiningWriter {
   /** Set until `JOIN_MS` after the latest append began. */
   #timer: Scheduled | null = null;
 
-  constructor(append: (entry: string) => Promise<void>, timers: Timers, onFailure: (error: unknown) => void) {
+  constructor(append: (entry: string) => Promise<void>, clock: Clock, onFailure: (error: unknown) => void) {
     this.#append = append;
-    this.#timers = timers;
+    this.#clock = clock;
     this.#onFailure = onFailure;
   }
 
@@ -107,7 +97,7 @@ class JoiningWriter {
     if (entry === "") return;
     this.#pending = this.#pending.slice(entry.length);
     this.#timer?.cancel();
-    this.#timer = this.#timers.after(JOIN_MS, () => {
+    this.#timer = this.#clock.after(JOIN_MS, () => {
       this.#timer = null;
       this.#appendIfDue();
     });
