@@ -20,12 +20,12 @@ const WAIT = { withinMs: 20_000 };
 /** Collects the error events of Sentry's envelopes. */
 async function startCollector() {
   const events = [];
-  const server = createServer(async (request, response) => {
+  const collect = async (request) => {
     const body = await buffer(request);
     const lines = String(request.headers["content-encoding"] === "gzip" ? gunzipSync(body) : body).split("\n");
     events.push(...lines.map((line) => JSON.parse(line || "{}")).filter(({ exception }) => exception));
-    response.end("{}");
-  });
+  };
+  const server = createServer((request, response) => void collect(request).then(() => response.end("{}")));
   await once(server.listen(0, "127.0.0.1"), "listening");
   return { events, server, dsn: `http://key@127.0.0.1:${server.address().port}/1` };
 }
@@ -69,9 +69,8 @@ describe("the recipe for hooks", { skip: missing(POSTGRES) || missing(SENTRY) },
 
   /** Ships the order, or cancels it once it is charged if the point is in its cleanup. */
   async function drive(handle, point) {
-    if (!isCleanup(point)) return void (await handle.send("shipped", true, { id: "shipped" }));
-    await charged(handle);
-    await handle.cancel();
+    if (isCleanup(point)) await charged(handle).then(() => handle.cancel());
+    else await handle.send("shipped", true, { id: "shipped" });
   }
 
   async function assertOnce(handle, point) {
