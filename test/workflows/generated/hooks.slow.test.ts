@@ -59,7 +59,10 @@ function assertCommitted({ results, executions }: History, steps: readonly Hooke
 
 const KINDS: Record<string, (seed: number) => Program> = {
   rewinds: (seed) => variantOf(seed, rewoundProgramOf),
-  cleanups: (seed) => variantOf(seed, (each) => withCleanups(each, programOf)),
+  cleanups: (seed) => {
+    const program = variantOf(seed, (each) => withCleanups(each, programOf));
+    return seed % 2 === 0 ? program : { ...program, faults: [{ kind: "cancel", atCall: 3, delayMs: 1 }] };
+  },
   "cached runs": (seed) => withCache(seed, variantOf(seed)),
 };
 
@@ -84,6 +87,9 @@ for (const [kind, draw] of Object.entries(KINDS)) {
 }
 
 test("those programs have reached every outcome", () => {
-  for (const outcome of ["done", "suspended", "continued", "failed", "snoozed", "cancelled", "interrupted"])
-    assert.ok(outcomes.has(outcome), outcome);
+  const all = ["done", "suspended", "continued", "failed", "snoozed", "cancelled", "interrupted"];
+  assert.deepEqual(
+    all.filter((outcome) => !outcomes.has(outcome)),
+    [],
+  );
 });

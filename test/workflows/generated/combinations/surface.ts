@@ -9,7 +9,7 @@ const CLASSES = ["Tasks", "TaskType", "TaskDefinition", "TaskHandle", "TaskWorke
 const CONTEXTS = ["RunningTask", "RunningStep", "ChildHandle", "TaskRequest", "TaskInBatch", "BatchContext"];
 const ARGUMENT = /\b[A-Z]\w*(?:Options|Changes|Submission)\b/g;
 const TYPE_NAME = /\b[A-Z]\w+/g;
-const DECLARATION = /^(?:export )?(?:interface|class) (\w+)([^{]*)\{(?:\}$|(.*?)^\})/gms;
+const DECLARATION = /^(?:export |declare abstract )?(?:interface|class) (\w+)([^{]*)\{(?:\}$|(.*?)^\})/gms;
 /** A member without its body, as the formatter indents it. */
 const MEMBER = /^ {2}(?:readonly |async |get )*\*?(\w+)\??[:(<].*?(?:;|\{)$/gms;
 
