@@ -54,7 +54,8 @@ async function repeatFrom(
 
 /** Accepts the refusal of a retry only if it names the way out. */
 export function refused(error: QuorateError): false {
-  if (!/(retry|rewind)\(\{/.test(error.message)) throw error;
+  const wayOut = /(retry|rewind)\(\{|is still failed.* first use retry\(\)|its unique key.*\. (Retry|Submit) it/;
+  if (!wayOut.test(error.message)) throw error;
   return false;
 }
 
