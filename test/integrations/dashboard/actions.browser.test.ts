@@ -262,7 +262,7 @@ for (const { name, open, skip } of STORES) {
       await trips.start(null, { id: "1" });
       await closed.promise;
       await visit("overview");
-      await row("trip 1 stuck 0").waitFor();
+      await page.getByRole("row", { name: "trip 1 stuck 0" }).waitFor();
       await visit("sagas");
       await button("Cancel saga").click();
       await confirm("Cancel saga", "compensate its steps");
