@@ -251,6 +251,7 @@ describe("dashboard pages for queues, topics, tasks and schedules", { skip: miss
     await confirm("Remove all failed", "Cancel");
     await confirm("Retry all failed");
     await toast("Retried 2 of 2 tasks");
+    await page.getByRole("row", { name: "a1" }).getByText("ready").waitFor();
     await confirm("Cancel task", "Cancel task", page.getByRole("row", { name: "a1" }));
     await toast("Requested cancellation of a1");
     await visit("tasks", "Failed tasks", { type: "bulk", state: "failed" });
