@@ -114,6 +114,17 @@ export const INTENDED: readonly Intended[] = [
     changelog: "A task with a unique key starts only when the key's former holders have ended.",
     plan: '{"script":[{"kind":"call","label":0,"name":"group0","type":"child","script":[{"kind":"onCancel","label":1,"name":"n1"},{"kind":"sleep","label":2,"name":"n2","ms":40}]}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["order.cancel()","orders.submitAll()"]},{"label":2,"after":0,"delayMs":100,"actions":["tasks.cancelAll({ labels, unfinished })"]}],"continues":true,"unique":"finished"}',
   },
+  // A workflow that is submitted during the call outlasts its `waitMs`, so nothing is deleted.
+  {
+    part: "workflows",
+    scenario: /^(?=.*tasks\.erase\().*orders\.submit/s,
+    fact: /^orders\.submit/,
+    older: /^call \S+ tasks\.erase.*: \d+(\n(task .*: \(none\)|(step |start of |effects\/)again.*))+$/,
+    newer: /^call \S+ tasks\.erase.*: TIMEOUT\n(?!.*by the library)/s,
+    changelog: "`erase()` [waits for the tasks that are submitted during the call]",
+    isRace: true,
+    plan: '{"script":[{"kind":"loop","label":12,"count":2,"body":[{"kind":"call","label":1,"name":"n1","script":[{"kind":"sleep","label":3,"name":"n3","ms":2500}]}]}],"calls":[{"label":4,"delayMs":100,"actions":["orders.submitAll()"]},{"label":5,"after":1,"delayMs":100,"actions":["tasks.erase({ labels })"]}]}',
+  },
   // Coordination
   {
     part: "coordination",
