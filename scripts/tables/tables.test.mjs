@@ -3,6 +3,7 @@ import { test } from "node:test";
 import { withTables } from "./markdown.mjs";
 import { PAGES, regenerated } from "./pages.mjs";
 import { describedCodes, read } from "./sources.mjs";
+import { optionsOf } from "./task-options.mjs";
 
 for (const page of PAGES) {
   test(`the tables of ${page} match the source; if not, edit the source and run \`npm run docs:tables\``, async () => {
@@ -22,4 +23,13 @@ test("a code needs a description of its own, and is listed once", () => {
   assert.deepEqual(describedCodes(first).get("Part"), [{ heading: "Part", code: "A", text: "One, two." }]);
   assert.throws(() => describedCodes(`${first}  | "B";`), /B needs a comment/);
   assert.throws(() => describedCodes(first + first), /A is listed twice/);
+});
+
+test("an option's default comes from its doc comment, and one that cannot be read is refused", () => {
+  const options = (comment) => optionsOf(`export interface A {\n  ${comment}\n  readonly a?: number;\n}\n`, "A");
+  assert.deepEqual(options("/**\n   * A; default: 1.5 or\n   * `b`. More.\n   */"), [
+    { name: "a", fallback: "1.5 or `b`" },
+  ]);
+  assert.deepEqual(options("/** A. */"), [{ name: "a", fallback: "none" }]);
+  assert.throws(() => options("/** By default, 5. */"), /doc comment of a/);
 });

@@ -1,4 +1,4 @@
-// `npm run docs:tables`: rewrites the manual's tables of errors, metrics, tested versions and warnings.
+// `npm run docs:tables`: rewrites the manual's tables of errors, metrics, task options, tested versions and warnings.
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { PAGES, regenerated } from "./pages.mjs";

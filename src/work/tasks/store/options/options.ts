@@ -130,11 +130,14 @@ export interface TaskOptions<
 > {
   /** Maximum number of attempts, including those in which the worker crashed; default 5. With 1, a task runs at most once. */
   readonly attempts?: number;
-  /** The backoff between attempts: a policy, or a function that returns each delay. */
+  /**
+   * The backoff between attempts: a policy, or a function that returns each delay; default:
+   * `{ baseMs: 1_000, factor: 2, maxMs: 300_000 }`.
+   */
   readonly retry?: HandlerRetry;
   /**
-   * What a shutdown does to a running attempt. By default, that depends on whether the handler has used its signal,
-   * checkpoints or steps. For a task with `attempts: 1`, the default is `"finish"`.
+   * What a shutdown does to a running attempt; default: `"finish"` with `attempts: 1`, otherwise it depends on the
+   * handler. What counts is whether that has used its signal, checkpoints or steps.
    */
   readonly onShutdown?: ShutdownPolicy;
   /**
@@ -142,7 +145,7 @@ export interface TaskOptions<
    * `EndedTask`, and it has the ended task's labels. Set it in the workers, which submit those tasks.
    */
   readonly whenEnded?: WhenEnded;
-  /** Options for all steps of the type, such as their retries and their timeout. */
+  /** Options for all steps of the type, such as their retries and their timeout; default: the task's retries. */
   readonly steps?: TaskStepDefaults;
   /** Timeout of each attempt, in ms; default: none. It covers all consecutive steps, whereas `steps.timeoutMs` limits each. */
   readonly runMs?: number;
@@ -178,7 +181,10 @@ export interface TaskOptions<
    * A task that this client cancels is retained for the workers' time if that is longer.
    */
   readonly keepMs?: number;
-  /** Replaces `keepMs` for the tasks that end in a state. Set it in the workers; other clients read it from the store. */
+  /**
+   * Replaces `keepMs` for the tasks that end in a state; default: `keepMs`. Set it in the workers; other clients read it
+   * from the store.
+   */
   readonly keepMsByState?: KeepMsByState;
   /**
    * Makes workers delete all but the latest finished tasks before `keepMs` ends, which frees their IDs. A task stays for
@@ -287,7 +293,10 @@ export interface SubmitOptions extends CallOptions {
   readonly labels?: TaskLabels;
   /** Tasks of any type that must finish first; see `context.dependencies()`. */
   readonly after?: readonly TaskReference[];
-  /** `all` (default): fail as soon as a task in `after` does not succeed. `settled`: start when all have finished. */
+  /**
+   * With `all`, the task fails as soon as one in `after` does not succeed, and with `settled` it starts when all have
+   * finished; default: `"all"`.
+   */
   readonly join?: Join;
   /**
    * Delays the task. A later submission with the same debounce key, before the delay ends, replaces its input and
