@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { existsSync, globSync, statSync } from "node:fs";
 import { dirname, join, normalize } from "node:path";
 import { test } from "node:test";
+import * as releases from "../upgrades/releases.ts";
 import { manual, read, root } from "./page.ts";
 
 test("every guarantee cites test files that exist", () => {
@@ -73,6 +74,17 @@ test("each ratio in the README is the quotient of its row, whose figures are on 
       `the performance page lacks ${ours} and ${theirs}`,
     );
   }
+});
+
+test("the page on upgrading names the commit of each release", () => {
+  const page = read("docs/operations/upgrading.md");
+  const listed = Object.entries(releases).filter(([name]) => /^V\d+_\d+$/.test(name));
+  assert.ok(listed.length >= 13, `only ${listed.length} releases were found`);
+  const entries = listed.map(([name, commits]) => `${name.slice(1).replace("_", ".")} \`${commits.at(-1)}\``);
+  assert.deepEqual(
+    entries.filter((entry) => !page.includes(entry)),
+    [],
+  );
 });
 
 /** Returns the cells of every table row. */

@@ -61,7 +61,7 @@ test("database examples in the guide", { skip: missing(POSTGRES), timeout: 600_0
   });
 
   await t.test(
-    "the databases.ts example sells the last item in stock, and refuses a second sale",
+    "the databases.ts example sells only the last item in stock, and the snippet in databases.md writes to both",
     { skip: missing(MARIADB) },
     async () => {
       const mariadb = cleanup.adopt(await MariadbServer.start(), (server) => server.stop());
@@ -75,6 +75,12 @@ test("database examples in the guide", { skip: missing(POSTGRES), timeout: 600_0
       assert.equal(await run(program, env), "false\n");
       await assertOneOrder();
       assert.equal((await q.kv.get("order/42"))?.value, "placed");
+
+      await orders.query("delete from orders");
+      await stock.query("update stock set pieces = 5");
+      await run(snippetOn("databases.md"), env);
+      await assertOneOrder();
+      assert.deepEqual((await stock.query("select pieces from stock"))[0], [{ pieces: 4 }]);
     },
   );
 });
