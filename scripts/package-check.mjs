@@ -76,14 +76,9 @@ const nodeOf = (role) => app.path(`node_modules/node-${role}/bin/node`);
 test("the tarball holds the package's files and licences, and no tests", () => {
   const paths = filesIn(installed);
   const belongs = (path) =>
-    /^(bin|deploy\/monitoring|dist|docs|examples\/move-task-types|proto)\/|^[^/]+\.(md|json)$|^(LICENSE|llms\.txt)$/.test(
-      path,
-    ) && !/\.test\.|\/testing\/|^docs\/(api|internals)\//.test(path);
-  assert.deepEqual(paths.filter((path) => !belongs(path)).sort(), [
-    "docs/internals/http-protocol.md",
-    "examples/move-bullmq-jobs.js",
-    "examples/recipes/stores.ts",
-  ]);
+    /^(bin|deploy\/monitoring|dist|docs|examples|proto)\/|^[^/]+\.(md|json)$|^(LICENSE|llms\.txt)$/.test(path) &&
+    !/\.test\.|\/testing\/|^docs\/(api|internals)\//.test(path);
+  assert.deepEqual(paths.filter((path) => !belongs(path)).sort(), ["docs/internals/http-protocol.md"]);
   for (const rules of ["alerts", "alerts-overdue", "alerts-store"])
     assert.ok(paths.includes(`deploy/monitoring/${rules}.yaml`));
   assert.ok(paths.includes("dist/THIRD-PARTY-LICENSES.txt"));
@@ -298,7 +293,7 @@ test("etcd's password hashes work in a bundle without node_modules", async () =>
 });
 
 test("TypeScript: the examples compile in a strict ES module project", () => {
-  cpSync(join(root, "examples"), app.path("examples"), { recursive: true });
+  cpSync(join(installed, "examples"), app.path("examples"), { recursive: true });
   app.write("examples/package.json", '{ "type": "module" }');
   const options =
     "--noEmit --allowImportingTsExtensions --strict --module nodenext --target es2023 --lib es2024,esnext.array,esnext.collection,esnext.disposable,dom --types node";
