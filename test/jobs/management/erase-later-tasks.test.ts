@@ -43,6 +43,19 @@ test("cancels a later task that was submitted with a delay", async () => {
   assert.deepEqual([await erase(), calls], [2, 0]);
 });
 
+test("cancels a later debounced task that two cleanups have submitted", async () => {
+  const { world, run, q, start, found } = labelled();
+  const digest = start("digest", () => assert.fail("it is not due"));
+  const debounce = { key: "ann", windowMs: HOUR };
+  const order = start("order", async (_, task) => {
+    await task.onCancel("tell", async () => (await digest.submit(null, { debounce, labels })).id);
+    await task.receive("shipped");
+  });
+  await run(order.submitAll([1, 2].map((input) => ({ input, labels }))));
+  await world.advance(5_000);
+  assert.deepEqual([await run(q.tasks.erase({ labels })), await found(labels)], [3, []]);
+});
+
 test("cancels an earlier task of a client whose clock is ahead", async () => {
   const { world, run, q, start } = labelled();
   const ahead = world.client();
