@@ -130,6 +130,32 @@ for (const [kind, mailBoth] of Object.entries({
   );
 }
 
+for (const [kind, mailAndCancel] of Object.entries({
+  child: async (task, mail, input) => await (await task.spawn("mail", mail, input)).cancel("too late"),
+  member: async (task, mail, input) => {
+    const mails = task.group("mails", mail);
+    await mails.add("all", () => [{ input }]);
+    await mails.cancel();
+  },
+})) {
+  scenario(
+    `an alert's ${kind} with a large input causes no further alert if it is cancelled unclaimed`,
+    async (client) => {
+      const { tasks } = client.q;
+      const mail = tasks.define("mail", () => {}, BOTH);
+      await mail.pause();
+      const alert = tasks.define("alert", async (_, task) => {
+        await task.sleep("collect", 1_000);
+        await mailAndCancel(task, mail, "x".repeat(600_000));
+      });
+      for (const type of [mail, alert]) type.start();
+      await (await mail.submit("first", { id: "first" })).cancel();
+      await client.sleep(10_000);
+      assert.deepEqual([await mail.count({ state: "cancelled" }), await endings(client)], [2, ["first cancelled"]]);
+    },
+  );
+}
+
 scenario(
   "an escalation gets a follower of each type once",
   async (client) => {
