@@ -92,7 +92,7 @@ export const INTENDED: readonly Intended[] = [
     older: /^result: (true|[1-9]\d*)\n/,
     newer: /^result: (FAILED_PRECONDITION|\d+)\n/,
     holds: (difference) => difference.newer.includes("FAILED_PRECONDITION") || missed(difference) > 0,
-    changelog: "A retry takes its unique key again.",
+    changelog: "A retry takes its unique key again",
     plan: '{"script":[{"kind":"step","label":99,"name":"n99","fails":"until retry","error":"nonRetryable"}],"calls":[{"label":1,"delayMs":1000,"actions":["orders.submit()","order.retry()"]}],"unique":"replace"}',
   },
   {
@@ -101,7 +101,7 @@ export const INTENDED: readonly Intended[] = [
     fact: /^orders\.submit\(\)/,
     older: /^result: accepted\n/,
     newer: /^result: duplicate(\n(start of|task|step) again.*: \(none\))+$/,
-    changelog: "A retry takes its unique key again.",
+    changelog: "A retry takes its unique key again",
     plan: '{"script":[{"kind":"step","label":99,"name":"n99","fails":"until retry","error":"nonRetryable"}],"calls":[{"label":1,"delayMs":1000,"actions":["order.retry()","orders.submit()"]}],"unique":"finished"}',
   },
   // The successor still waits when it is cancelled itself, so it has added no members.

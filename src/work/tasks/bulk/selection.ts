@@ -44,8 +44,8 @@ export interface Selection extends Pick<BulkOptions, "limit">, Pick<TaskScanOpti
   readonly onRefused?: ((id: string, error: unknown) => void) | undefined;
   /** Leaves the unfinished relays of `tx.submit`, which `withdrawRelays` selects by the tasks that they would submit. */
   readonly skipsRelays?: boolean;
-  /** A further test, which only the task's record and stage may decide. */
-  readonly only?: (task: StoredTask) => boolean;
+  /** A further test, whose result may change only with the task's record and stage. */
+  readonly only?: (typeContext: TaskTypeContext, task: StoredTask) => Promise<boolean>;
 }
 
 export function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
@@ -67,7 +67,8 @@ export function selectorOf(
   const isNamed = ({ id }: StoredTask): boolean => id.startsWith(search.prefix) && shown?.has(id) !== false;
   return async (found) => {
     if (skipsRelays && found.record.state === "open" && isSubmittingType(typeContext.type)) return null;
-    const task = isNamed(found) && only?.(found) !== false ? await matcher.confirm(found) : null;
+    if (!isNamed(found) || (only !== undefined && !(await only(typeContext, found)))) return null;
+    const task = await matcher.confirm(found);
     if (task === null) return null;
     const [version, seen] = [versionOf(task), shown?.get(task.id)];
     if (version.createdAt > begunAt || version.changedAt > asOf || (seen && !isAsShown(version, seen))) return null;

@@ -3,11 +3,12 @@ import type { OperationContext } from "../../../../client/context/operation-cont
 import type { Change } from "../../format/events.ts";
 import type { Task } from "../../format/stage.ts";
 import type { StepData } from "../../format/steps/step-format.ts";
+import { memberOf } from "../../format/task/group-format.ts";
 import type { FinishedRecord, History } from "../../format/task/record.ts";
 import { readOpenHistory } from "../../store/history.ts";
 import { readSuccessor } from "../../store/steps/former-holders.ts";
 import { archiveUnclaimed } from "../../store/steps/read-steps.ts";
-import { changeOf, commit } from "../../store/stored-task.ts";
+import { changeOf, commit, followerOf } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 
 /**
@@ -25,7 +26,10 @@ export async function finishUnclaimed(
   if (open?.state !== "open") return null;
   const isFailed = record.state === "failed";
   const lease = await typeContext.resultLeases.leaseUnclaimed(record.state, ctx);
-  const read = await readOpenHistory(typeContext, id, open, ctx, { skipLargeInput: !isFailed });
+  // The followers that have led to a child or a member are stored with its input.
+  const mayLoop =
+    (open.parent ?? memberOf(id)) !== undefined && followerOf(typeContext, { id }, "cancelled") !== undefined;
+  const read = await readOpenHistory(typeContext, id, open, ctx, { skipLargeInput: !isFailed && !mayLoop });
   // A failed task keeps its messages for a retry, even if it has no steps.
   const archive =
     isFailed || open.hasSteps || task.hasMailbox === true
