@@ -76,6 +76,20 @@ for (const [stage, reply] of [
   });
 }
 
+test("a plain request has not run if the TLS handshake with its proxy fails", async (t) => {
+  using proxy = await ForwardProxy.start();
+  const { url } = await endpoint(t, assert.fail);
+  const http = { proxy: proxy.url.replace("http:", "https:"), probe: "afterFailure", onOutage: "fail" };
+  await assert.rejects(serve(t, url, { http }).run(1), /has not run the request/);
+});
+
+test("a password with a bare percent sign is refused, and not shown", () => {
+  assert.throws(() => httpHandler("http://127.0.0.1/", { secrets, proxy: "http://user:hunter2%@127.0.0.1" }), {
+    code: "INVALID_ARGUMENT",
+    message: /^(?!.*hunter2).*encodeURIComponent/,
+  });
+});
+
 test("a proxy must be an HTTP URL, which the error omits", () => {
   assert.throws(() => httpHandler("http://127.0.0.1/", { secrets, proxy: "socks5://user:hunter2@127.0.0.1" }), {
     code: "INVALID_ARGUMENT",

@@ -60,9 +60,9 @@ export async function exchange(route: Route, { body, ...outgoing }: Outgoing, li
   ).unref();
   request.on("error", onError);
   request.on("socket", (socket) => {
-    // A request gets a tunnel's socket only after the TLS handshake.
+    // A request gets a tunnel's socket only after the TLS handshake. A plain request may use TLS to its proxy.
     if (isTunnel) isConnected = true;
-    else socket.once(isTls ? "secureConnect" : "connect", () => (isConnected = true));
+    else socket.once("encrypted" in socket ? "secureConnect" : "connect", () => (isConnected = true));
     onConnection(socket);
   });
   request.on("response", (response) => {

@@ -62,6 +62,16 @@ export function httpUrl(value: unknown, call: string, name: string): URL {
   throw invalidArgument(`${call}: ${name} is not an HTTP URL: give one that starts with http:// or https://`);
 }
 
+const proxyUrl: Rule = (value, call, name) => {
+  const { username, password, href } = httpUrl(value, call, name);
+  try {
+    decodeURIComponent(`${username}:${password}`);
+  } catch {
+    throw invalidArgument(`${call}: the credentials in ${name} are not percent-encoded: use encodeURIComponent()`);
+  }
+  return href as typeof value;
+};
+
 const typeUrl: Rule = (value, call, name) => {
   const { origin, pathname, href } = httpUrl(value, call, name);
   const url = origin + pathname;
@@ -114,7 +124,7 @@ export const OPTIONS: Spec<HttpHandlerOptions> = {
     [STRICT]: true,
   }),
   headers,
-  proxy: (value, call, name) => httpUrl(value, call, name).href as typeof value,
+  proxy: proxyUrl,
   signedPath: is.matching(/^\/[!-~]*$/, "a percent-encoded path with any query, such as /run?v=1"),
   outageStatuses,
   gatewayStatuses: statuses,
