@@ -14,6 +14,7 @@ import { hasCode } from "../../client/context/operation-context.ts";
 import { clusterContext } from "../../client/session/cluster-context.ts";
 import { isError } from "../../errors.ts";
 import { badValue, invalidArgument } from "../../shared/arguments/check.ts";
+import { areSwapped } from "../../work/handlers/batches/swapped-results.ts";
 import { markNonRetryable } from "../../work/handlers/non-retryable.ts";
 import {
   COMPLETE,
@@ -59,7 +60,7 @@ export function completeAll(store: PostgresStore, client: SqlClient, tasks: unkn
   const call = new CompletingCall(store, "tx.completeAll");
   return call.run(client, undefined, () => {
     const attempts = attemptsOf(tasks);
-    if (results !== undefined) checkResults(results, attempts.length);
+    if (results !== undefined) checkResults(results, tasks as readonly object[]);
     const [first] = attempts;
     if (first === undefined) return [];
     const { session, key: claimKey } = first.delivery.claim;
@@ -174,13 +175,17 @@ function attemptsOf(tasks: unknown): readonly Attempt<unknown>[] {
   throw badValue(tasks, "tx.completeAll", "tasks", "give an array of the tasks that a batch handler has received");
 }
 
-function checkResults(results: unknown, count: number): asserts results is readonly unknown[] {
-  if (
-    Array.isArray(results) &&
-    results.length === count &&
-    !results.some((each) => isError(each) || each instanceof Promise)
-  )
-    return;
-  const remedy = `give one result for each of the ${count} tasks, without errors or promises; leave failed tasks out of both arrays`;
-  throw badValue(results, "tx.completeAll", "results", remedy);
+function checkResults(results: unknown, tasks: readonly object[]): asserts results is readonly unknown[] {
+  const count = tasks.length;
+  const isValid = Array.isArray(results) && results.length === count;
+  if (!isValid || results.some((each) => isError(each) || each instanceof Promise)) {
+    const remedy = `give one result for each of the ${count} tasks, without errors or promises; leave failed tasks out of both arrays`;
+    throw badValue(results, "tx.completeAll", "results", remedy);
+  }
+  if (areSwapped(tasks, results)) {
+    throw invalidArgument(
+      "tx.completeAll: the results have the IDs of the tasks' inputs in another order, so each task would get another's " +
+        "result: give them in the order of the tasks, or call tx.complete for each task",
+    );
+  }
 }

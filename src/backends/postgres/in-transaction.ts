@@ -81,7 +81,7 @@ export class InTransaction {
   /**
    * Like `complete` for each of a batch handler's tasks, with as many statements and locks as for one. A task that is left
    * out gets its outcome from the handler as usual.
-   * @param results one for each of `tasks`; default: `null` for all
+   * @param results one for each of `tasks`, in their order; default: `null` for all
    * @throws QuorateError the errors of `complete`; `FENCED` if any of the tasks is cancelled or no longer held
    */
   completeAll(tasks: readonly TaskContext[], results?: readonly unknown[]): Promise<void> {

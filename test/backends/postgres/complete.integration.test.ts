@@ -62,6 +62,28 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
     );
   });
 
+  test("rows in another order are refused, and their SQL does not commit", async () => {
+    await using app = await application(server.connectionString);
+    const { work, outcomes } = await submitBatch(app, ["a", "b"]);
+    const errors = [];
+    work(async (tasks) => {
+      const tx = await app.begin();
+      for (const { input } of tasks) await tx.insert(input);
+      const rows = tasks.map(({ input }) => ({ id: input })).reverse();
+      try {
+        await app.q.inTransaction(tx.client).completeAll(tasks, rows);
+      } catch (error) {
+        errors.push(error.message);
+        throw error;
+      } finally {
+        await tx.client.query("COMMIT");
+      }
+    });
+    assert.deepEqual(await outcomes(), [{ id: "a" }, { id: "b" }]);
+    assert.deepEqual([(await app.rows()).length, errors.length], [2, 1]);
+    assert.match(errors[0], /in another order/);
+  });
+
   for (const isLostFirst of [true, false]) {
     test(`a task of a batch that is taken over ${isLostFirst ? "during" : "after"} completeAll is applied once`, async () => {
       await using app = await application(server.connectionString);

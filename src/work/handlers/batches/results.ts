@@ -59,9 +59,9 @@ export async function outcomesOf<Item extends object>(
     if (outcomes.length !== count) return unmatched(`returned ${outcomes.length} entries for ${count} items`);
     const isReordered = given.length === count && given.some((item, at) => item !== items[at]);
     if (isReordered) return unmatched("reordered its items instead of a copy");
-    const inputs = settings.storesResults ? items.map((item) => ("input" in item ? item.input : null)) : null;
+    if (!settings.storesResults) return outcomes;
     const results = outcomes.map(({ type, value }) => (type === "result" ? value : null));
-    return inputs !== null && areSwapped(inputs, results) ? forAll("error", new NonRetryableError(SWAPPED)) : outcomes;
+    return areSwapped(items, results) ? forAll("error", new NonRetryableError(SWAPPED)) : outcomes;
   } catch (error) {
     return forAll(count === 1 || snoozeDelayOf(error) !== undefined ? "error" : "unattributed", error, true);
   }

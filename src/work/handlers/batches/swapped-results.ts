@@ -1,9 +1,10 @@
 /** Detects a batch handler that has returned the rows of `WHERE id IN (…)`, whose order is not that of its tasks. */
 
-/** Whether the results' `id`s are exactly the inputs, or their `id`s, in another order. */
-export function areSwapped(inputs: readonly unknown[], results: readonly unknown[]): boolean {
+/** Whether the results' `id`s are exactly the tasks' inputs, or their `id`s, in another order. */
+export function areSwapped(tasks: readonly object[], results: readonly unknown[]): boolean {
   const returned = results.map((result) => textOf((result as { readonly id?: unknown } | null | undefined)?.id));
   if (returned.includes(null)) return false;
+  const inputs = tasks.map((task) => ("input" in task ? task.input : null));
   // A getter of an input may stand for a member that was not stored, and would then end the run.
   const asked = inputs.map(
     (input) => textOf(input) ?? textOf(Object.getOwnPropertyDescriptor(input ?? {}, "id")?.value),
