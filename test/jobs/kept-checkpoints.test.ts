@@ -3,6 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts";
 import { NonRetryableError } from "../../src/core.ts";
+import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { addClient } from "./program.ts";
 
 /** The handler records the state that it starts with, saves the next of `saves`, and fails until those are used. */
@@ -29,7 +30,7 @@ function scenario(name, saves, body, { usesSteps = false } = {}) {
     const liveKeys = async () =>
       (await q.kv.count({ prefix: "task/import//h/" })) + (await q.kv.count({ prefix: "task/import//steps/" }));
     const warnings = () => mock.calls.map((call) => String(call.arguments[0]));
-    await world.runUntil(body({ q, sleep, type, states, fails, failed, liveKeys, warnings }));
+    await world.runUntil(body({ world, q, sleep, type, states, fails, failed, liveKeys, warnings }));
   });
 }
 
@@ -104,6 +105,25 @@ scenario("a descendant's checkpoint refuses a retry, until the descendant is ret
   await handle.retry();
   assert.deepEqual([await handle.result(), states], ["done", [null, 1]]);
 });
+
+for (const drops of [false, true]) {
+  scenario(`the parent's worker refuses it for a client without access to it, drops: ${drops}`, [1], async (parts) => {
+    const { world, type, states } = parts;
+    const { handle } = await failedGrandparent(parts);
+    const { q: operator } = addClient(world);
+    const txn = operator.store.txn.bind(operator.store);
+    operator.store.txn = (request, options) =>
+      request.success.some((op) => op.request.key?.startsWith("task/parent//"))
+        ? Promise.reject(new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "permission denied"))
+        : txn(request, options);
+    const retry = (options) => operator.tasks.type("top").handle(handle.id).retry(options);
+    await retry();
+    await assert.rejects(handle.result(), /retry its child of type "import" first, because .* it has a checkpoint/);
+    if (!drops) assert.equal(await type.retryFailed({ keepCheckpoint: true }), 1);
+    await retry(drops ? { keepCheckpoint: false } : {});
+    assert.deepEqual([await handle.result(), states], ["done", [null, drops ? null : 1]]);
+  });
+}
 
 for (const options of [{ keepCheckpoint: false }, { from: "parent" }, { from: "parent", keepCheckpoint: true }]) {
   scenario(`retry(${JSON.stringify(options)}) starts a descendant without its checkpoint`, [1], async (parts) => {
