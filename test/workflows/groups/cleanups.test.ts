@@ -4,7 +4,7 @@ import { test } from "node:test";
 import { counts, itemsOf, setUp } from "./fixture.ts";
 
 /** Cancels an import after a second. Returns what has ended, with the seconds since the cancellation. */
-async function cancelled(startMembers, { hasCleanup = true, isOwnType = false } = {}) {
+async function cancelled(startMembers, { hasCleanup = true, isOwnType = false, hooks } = {}) {
   const events = [];
   let cancelledAt = 0;
   const note = (event) => void events.push([event, Math.round((tools.world.timeline.now - cancelledAt) / 1_000)]);
@@ -15,7 +15,7 @@ async function cancelled(startMembers, { hasCleanup = true, isOwnType = false } 
     await group.add("page", () => itemsOf(0, 5, isOwnType ? { delayMs: 600_000 } : {}));
     await group.settled();
   };
-  const tools = setUp(parent);
+  const tools = setUp(parent, { hooks });
   const { run, world, store, row, startParent, submit, countsOf } = tools;
   const insert = async (ms) => {
     await new Promise((resolve) => store.clock.after(ms, resolve));
@@ -46,6 +46,22 @@ for (const [kind, start] of Object.entries(KINDS)) {
       ["insert", "cleanup"],
     );
     assert.ok(events[1][1] <= 6, `it began after ${events[1][1]} s`);
+  });
+}
+
+for (const kind of ["handler", "step"]) {
+  test(`under hooks too, the cleanup follows a member's ${kind}, and every hook ends`, async () => {
+    const outcomes = [];
+    const hook = (call, next) =>
+      next().finally(() => outcomes.push(`${call.type} ${call.name ?? "run"} ${call.outcome}`));
+    const { events } = await cancelled(KINDS[kind], { hooks: { run: hook, step: hook } });
+    assert.deepEqual(
+      events.map(([event]) => event),
+      ["insert", "cleanup"],
+    );
+    assert.ok(events[1][1] <= 6, `it began after ${events[1][1]} s`);
+    const member = kind === "step" ? ["row run cancelled", "row insert cancelled"] : ["row run cancelled"];
+    assert.deepEqual(outcomes.slice(2), [...member, "import onCancel: delete done", "import run done"]);
   });
 }
 

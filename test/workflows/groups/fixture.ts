@@ -20,12 +20,13 @@ export function clientOf(world) {
   return client;
 }
 
-export function setUp(parent = importRows, { rowOptions = {}, parentOptions = {}, sessionTtlMs = 4_000 } = {}) {
+export function setUp(parent = importRows, options = {}) {
+  const { rowOptions = {}, parentOptions = {}, sessionTtlMs = 4_000, hooks } = options;
   const world = new MemoryWorld();
   const run = <T>(promise: Promise<T>): Promise<T> => world.runUntil(promise);
   const connect = () => {
     const client = clientOf(world);
-    const q = new Quorate(client.store, { sessionTtlMs });
+    const q = new Quorate(client.store, { sessionTtlMs, hooks });
     return { ...client, q, imports: q.tasks.type("import", parentOptions), row: q.tasks.type("row", rowOptions) };
   };
   /** The inputs of the rows that have started, and those that fail. */

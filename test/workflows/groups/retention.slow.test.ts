@@ -1,8 +1,9 @@
 /** A done member with a result lasts while its parent can need it, and otherwise as long as any task. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
 import { NonRetryableError } from "../../../src/index.ts";
-import { storedUnder } from "../store-faults.ts";
+import { onWrite, storedUnder } from "../store-faults.ts";
 import { itemsOf, setUp } from "./fixture.ts";
 
 const HOUR = 3_600_000;
@@ -11,7 +12,7 @@ const DAY = 24 * HOUR;
 const RESULTS = [1, "x".repeat(2_000), null];
 
 async function parent(input, task, rows) {
-  await rows.add("page", () => itemsOf(0, RESULTS.length));
+  await rows.add("page", () => input.items ?? itemsOf(0, RESULTS.length));
   await rows.settled();
   if (input.waits) await task.receive("repaired");
   return await task.step("read", async () => {
@@ -89,8 +90,41 @@ for (const keepMs of [10_000, undefined, 30 * DAY]) {
   });
 }
 
-test("members that return nothing, or have their own keepMs, expire while the parent waits", async () => {
-  for (const options of [{ resultOf: () => undefined }, { rowOptions: { keepMs: DAY } }]) {
+test("the members of a done parent expire with all their keys, although no worker runs", async () => {
+  const results = [1, "x".repeat(2_000), "x".repeat(1_200_000)];
+  const { world, run, begin } = scenario({
+    resultOf: ({ at }, task) => (at === 0 ? results[at] : task.step("compute", () => at).then(() => results[at])),
+  });
+  // A large input gives the history a key of its own.
+  const items = results.map((_, at) => ({ input: { at, text: "x".repeat(at * 1_500) }, labels: { tenant: "acme" } }));
+  const task = await begin({ items });
+  await world.advance(DAY - 60_000);
+  const found = await run(Array.fromAsync(task.group("rows").results(), ({ result }) => result));
+  assert.ok(results.every((result, at) => result === found[at]));
+  await world.advance(DAY / 3);
+  const left = storedUnder(world, "task/row//").filter(({ key }) => key.includes("group%3A"));
+  assert.deepEqual(
+    left.map(({ key }) => key.split("/")[3]),
+    ["groups"],
+  );
+});
+
+test("a parent succeeds if it cannot release its members, which a worker then deletes", async () => {
+  const { world, run, store, work, begin, members } = scenario();
+  onWrite(store, (writes) => {
+    if (writes.some(({ key, ignoreValue }) => ignoreValue && key.startsWith("task/row//t/")))
+      throw new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "permission denied");
+  });
+  assert.equal(await run((await begin()).result()), 3);
+  await world.advance(1.5 * DAY);
+  assert.equal(await members(), 3);
+  await work();
+  assert.equal(await members(), 0);
+});
+
+test("members that return nothing, or have their own limit, expire while the parent waits", async () => {
+  const limits = [{ keepMs: DAY }, { keepLatest: { done: 100 } }];
+  for (const options of [{ resultOf: () => undefined }, ...limits.map((rowOptions) => ({ rowOptions }))]) {
     const { world, begin, members } = scenario(options);
     await begin({ waits: true });
     assert.equal(await members(), 3);

@@ -23,7 +23,7 @@ import {
 
 const MARGIN_MS = 60_000;
 
-type Retention = Pick<TaskOptions, "keepMs" | "keepMsByState">;
+type Retention = Pick<TaskOptions, "keepMs" | "keepMsByState" | "keepLatest">;
 /** `held` is a done member of a group whose parent may need its result. It lasts as long as a failed one by default. */
 export type LeaseKind = FinishedState | "held";
 type ByState = Partial<Record<LeaseKind, TtlLeases>>;
@@ -57,9 +57,11 @@ export class ResultLeases {
 
   /** Whether no option sets how long this handle's worker retains a done task. */
   get isDoneDefault(): boolean {
-    const { keepMs, keepMsByState } = this.#own;
+    const { keepMs, keepMsByState, keepLatest } = this.#own;
     const defaultMs = DEFAULT_KEEP_MS.done;
-    return (keepMsByState?.done ?? keepMs) === undefined && this.#ownMs("done", defaultMs) === defaultMs;
+    return (
+      (keepMsByState?.done ?? keepMs ?? keepLatest?.done) === undefined && this.#ownMs("done", defaultMs) === defaultMs
+    );
   }
 
   /** Like `lease`, but returns null instead of waiting for a grant. */

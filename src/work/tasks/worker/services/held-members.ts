@@ -2,8 +2,8 @@
  * Deletes the done members that were retained for a parent which has ended.
  *
  * A member with a result gets a lease of 14 days and the mark `isHeld`, so it outlasts a long wait of its parent even while
- * no worker runs. A lease cannot be shortened. So once the parent is done, cancelled or gone, each such member is deleted
- * when its usual retention is over.
+ * no worker runs. Once the parent is done, cancelled or gone, each such member is deleted when its usual retention is over.
+ * A parent that succeeds also moves its members to the usual lease; see `../attempt/released-members.ts`.
  */
 
 import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
@@ -13,6 +13,7 @@ import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
 import { removal } from "../../admin/changes/remove.ts";
 import { scanRange } from "../../admin/listing/record-scan.ts";
+import type { StoredTask } from "../../format/stage.ts";
 import { decodeRecord, knownHistory } from "../../format/task/format.ts";
 import { memberPrefixOf } from "../../format/task/group-format.ts";
 import { DEFAULT_KEEP_MS } from "../../store/options/type-settings.ts";
@@ -65,23 +66,34 @@ export class HeldMembers {
   /** Returns when the first of the remaining held members is due. */
   async #deleteDue(group: string, now: number, ctx: OperationContext): Promise<number> {
     const typeContext = this.#typeContext;
-    const { store, keys } = typeContext;
     let firstDueAt = Number.POSITIVE_INFINITY;
     const change: TaskChange = (task) => {
-      const { isHeld, finishedAt = now } = knownHistory(task.record, task.history);
-      if (task.record.state !== "done" || isHeld !== true) return null;
-      const dueAt = finishedAt + DEFAULT_KEEP_MS.done;
+      if (!isHeldMember(task)) return null;
+      const dueAt = (knownHistory(task.record, task.history).finishedAt ?? now) + DEFAULT_KEEP_MS.done;
       if (dueAt <= now) return removal(typeContext, task, ctx);
       firstDueAt = Math.min(firstDueAt, dueAt);
       return null;
     };
-    const range = prefixRange(keys.record(memberPrefixOf(group)));
-    for await (const { kvs } of scanRange(store, range, { state: "done" }, () => ctx.callOptions())) {
-      const ids = kvs.filter(mayBeHeld).map(({ key }) => textOfPart(key.slice(keys.records.length)));
-      for (const batch of batchesOf(ids, TASKS_PER_CHANGE)) await changeTasks(typeContext, batch, change, ctx);
-    }
+    for await (const ids of heldMembersOf(typeContext, group, ctx)) await changeTasks(typeContext, ids, change, ctx);
     return firstDueAt;
   }
+}
+
+/** Yields batches of the IDs of a group's members that may be held. */
+export async function* heldMembersOf(
+  { store, keys }: TaskTypeContext,
+  group: string,
+  ctx: OperationContext,
+): AsyncGenerator<readonly string[], void, undefined> {
+  const range = prefixRange(keys.record(memberPrefixOf(group)));
+  for await (const { kvs } of scanRange(store, range, { state: "done" }, () => ctx.callOptions())) {
+    const ids = kvs.filter(mayBeHeld).map(({ key }) => textOfPart(key.slice(keys.records.length)));
+    yield* batchesOf(ids, TASKS_PER_CHANGE);
+  }
+}
+
+export function isHeldMember({ record, history }: StoredTask): boolean {
+  return record.state === "done" && knownHistory(record, history).isHeld === true;
 }
 
 function mayBeHeld({ key, value }: KeyValue): boolean {
