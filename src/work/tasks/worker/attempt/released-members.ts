@@ -8,7 +8,7 @@ import { getPrefixOp, readNamed } from "../../../../client/kv/multi-read.ts";
 import { putRequest } from "../../../../client/kv/requests.ts";
 import { QuorateError } from "../../../../errors.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
-import { type ConditionalWrite, commitAll } from "../../../storage/bulk.ts";
+import { batchesOf, type ConditionalWrite, commitAll } from "../../../storage/bulk.ts";
 import type { StoredTask } from "../../format/stage.ts";
 import { knownHistory } from "../../format/task/format.ts";
 import type { Group } from "../../format/task/group-format.ts";
@@ -16,14 +16,19 @@ import { readTasks } from "../../store/stored-task.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { heldMembersOf, isHeldMember } from "../services/held-members.ts";
 
+/** The parent's result waits for the move. */
+const CONCURRENT_BATCHES = 8;
+
 /** @param parent the context of the parent's type */
 export async function releaseMembers(parent: TaskTypeContext, group: Group, ctx: OperationContext): Promise<void> {
   const typeContext = parent.otherType(group.type);
+  const release = async (ids: readonly string[]): Promise<void> => {
+    const tasks = await readTasks(typeContext, ids, false, ctx);
+    await moveToUsualLease(typeContext, tasks.filter(isHeldMember), ctx);
+  };
   try {
-    for await (const ids of heldMembersOf(typeContext, group.id, ctx)) {
-      const tasks = await readTasks(typeContext, ids, false, ctx);
-      await moveToUsualLease(typeContext, tasks.filter(isHeldMember), ctx);
-    }
+    for await (const page of heldMembersOf(typeContext, group.id, ctx))
+      for (const batches of batchesOf(page, CONCURRENT_BATCHES)) await Promise.all(batches.map(release));
   } catch (error) {
     // Neither a full store nor a damaged member may fail the parent.
     if (!(error instanceof QuorateError)) throw error;

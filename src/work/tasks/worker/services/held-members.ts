@@ -74,21 +74,22 @@ export class HeldMembers {
       firstDueAt = Math.min(firstDueAt, dueAt);
       return null;
     };
-    for await (const ids of heldMembersOf(typeContext, group, ctx)) await changeTasks(typeContext, ids, change, ctx);
+    for await (const page of heldMembersOf(typeContext, group, ctx))
+      for (const ids of page) await changeTasks(typeContext, ids, change, ctx);
     return firstDueAt;
   }
 }
 
-/** Yields batches of the IDs of a group's members that may be held. */
+/** Yields the IDs of a group's members that may be held, in pages of batches. */
 export async function* heldMembersOf(
   { store, keys }: TaskTypeContext,
   group: string,
   ctx: OperationContext,
-): AsyncGenerator<readonly string[], void, undefined> {
+): AsyncGenerator<(readonly string[])[], void, undefined> {
   const range = prefixRange(keys.record(memberPrefixOf(group)));
   for await (const { kvs } of scanRange(store, range, { state: "done" }, () => ctx.callOptions())) {
     const ids = kvs.filter(mayBeHeld).map(({ key }) => textOfPart(key.slice(keys.records.length)));
-    yield* batchesOf(ids, TASKS_PER_CHANGE);
+    yield batchesOf(ids, TASKS_PER_CHANGE);
   }
 }
 
