@@ -165,6 +165,34 @@ describe("bulk operations and the relays of tx.submit", { skip: missing(POSTGRES
     assert.deepEqual(await survivors(q, type), []);
   });
 
+  for (const isEnded of [true, false]) {
+    test(`erase cancels the task of an earlier relay that ${isEnded ? "ends" : "submits"} during the call`, async (t) => {
+      const { q, transact, open: connect } = await open(t);
+      const [type, labels] = [q.tasks.type("reminder"), { customer: "c42" }];
+      const relay = await transact((tx) => tx.submit(type, 1, { unique: replacing, labels }));
+      const [operator, worker, cancelled] = [await connect(), await connect(), Promise.withResolvers()];
+      const [range, txn] = [operator.store.range.bind(operator.store), worker.store.databaseServer.tryTxn];
+      t.mock.method(worker.store.databaseServer, "tryTxn", async (request, options) => {
+        const text = JSON.stringify(request, (_, value) => (typeof value === "bigint" ? 0 : value));
+        if (!isEnded && text.includes("duplicate") && text.includes("finishedAt")) await cancelled.promise;
+        return await txn(request, options);
+      });
+      let hasRun = false;
+      // This read gives the call its revision.
+      t.mock.method(operator.store, "range", async (request, options) => {
+        const response = await range(request, options);
+        if (!request.key.endsWith("//t/") || request.rangeEnd || hasRun) return response;
+        hasRun = true;
+        worker.tasks.type("reminder").work((_, task) => task.receive("never"));
+        await (isEnded ? relay.result(WAIT) : until("the task exists", async () => (await type.count()) === 1));
+        assert.equal((await relay.status()).state, isEnded ? "done" : "running");
+        return response;
+      });
+      await operator.tasks.erase({ labels, onWait: () => cancelled.resolve(null) });
+      assert.deepEqual([hasRun, await q.tasks.count()], [true, 0]);
+    });
+  }
+
   test("erase leaves nothing of a committed submission", async (t) => {
     const { q, transact } = await open(t);
     const type = q.tasks.type("reminder");

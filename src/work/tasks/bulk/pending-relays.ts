@@ -8,6 +8,7 @@
 
 import { parseStoredText } from "../../../client/codec/serialize.ts";
 import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
+import { decodeJson } from "../../../client/kv/codec.ts";
 import { readKeys } from "../../../client/kv/multi-read.ts";
 import { keyPart } from "../../../client/kv/names.ts";
 import { comparison, rangeRequest } from "../../../client/kv/requests.ts";
@@ -23,7 +24,13 @@ import { STATE_OF, type StoredTask, type TaskStage } from "../format/stage.ts";
 import { isOpenAt, isRecordOf } from "../format/task/format.ts";
 import { encodeLimitKey } from "../format/task/keys.ts";
 import type { OpenRecord } from "../format/task/record.ts";
-import { isReceipt, isSubmittingType, recipientTypeOf, submittingTypeOf } from "../format/task/sending-task.ts";
+import {
+  isReceipt,
+  isSubmittingType,
+  type RelayedSubmission,
+  recipientTypeOf,
+  submittingTypeOf,
+} from "../format/task/sending-task.ts";
 import { decodeMarker, holdsKey, revokePermits } from "../format/unique-marker.ts";
 import { readRecords } from "../store/dependencies.ts";
 import { readOpenHistory } from "../store/history.ts";
@@ -32,7 +39,7 @@ import { changeTasks, commit, TASKS_PER_CHANGE, type TaskChange } from "../store
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { uniqueLookups } from "../store/unique-lookups.ts";
 import type { RelayInput } from "../submit/relay.ts";
-import type { BulkTotals } from "./selection.ts";
+import type { BulkTotals, Selection } from "./selection.ts";
 
 interface PendingRelay {
   readonly id: string;
@@ -47,6 +54,7 @@ interface Withdrawal {
   readonly action: "cancel" | "remove";
   readonly search: Search;
   readonly totals: BulkTotals;
+  readonly onReceipt: Selection["onReceipt"];
   readonly ctx: OperationContext;
 }
 
@@ -209,7 +217,8 @@ async function drop(
     const key = relays.keys.checkpoint(task.id);
     const checkpoint = (await readKeys(relays.store, [key], ctx)).get(key);
     // The search that follows counts the task of a relay that has its receipt.
-    if (!isReceipt(checkpoint?.value)) prevented.add(task.id);
+    if (checkpoint === undefined || !isReceipt(checkpoint.value)) prevented.add(task.id);
+    else withdrawal.onReceipt?.(relays.type, decodeJson(key, checkpoint.value) as RelayedSubmission);
     return { ...task, unchanged: [...task.unchanged, comparison(key, { modRevision: checkpoint?.modRevision ?? 0 })] };
   };
   const cancel = (some: readonly string[]): Promise<unknown> => cancelTasks(relays, some, () => true, ctx, confirm);
