@@ -23,7 +23,7 @@ import { Matcher } from "../admin/listing/match.ts";
 import { scanRange } from "../admin/listing/record-scan.ts";
 import { sourcesOf } from "../admin/listing/sources.ts";
 import { STATE_OF, type StoredTask, type TaskStage, type TaskState } from "../format/stage.ts";
-import { isSubmittingType } from "../format/task/sending-task.ts";
+import { isSubmittingType, type RelayedSubmission } from "../format/task/sending-task.ts";
 import { readTasks, TASKS_PER_CHANGE } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { isAsShown, type Shown, versionOf } from "./as-shown.ts";
@@ -46,6 +46,8 @@ export interface Selection extends Pick<BulkOptions, "limit">, Pick<TaskScanOpti
   readonly skipsRelays?: boolean;
   /** A further test, whose result may change only with the task's record and stage. */
   readonly only?: (typeContext: TaskTypeContext, task: StoredTask) => Promise<boolean>;
+  /** Gets the outcome of a relay that is withdrawn after it has made its submission, which deletes its receipt. */
+  readonly onReceipt?: (relayType: string, outcome: RelayedSubmission) => void;
 }
 
 export function specFor(...states: readonly TaskState[]): Spec<BulkOptions & TaskScanOptions> {
