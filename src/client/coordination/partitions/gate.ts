@@ -11,7 +11,7 @@ import type { Lock } from "../mutex.ts";
 export interface OwnedPartition {
   /** From 0 to `count - 1`. */
   readonly partition: number;
-  /** The partition's lock, for `q.guard(hold)` and `hold.fence`. `own()` releases it. */
+  /** The partition's lock, for `{ lock: hold }` and `hold.fence`. `own()` releases it. */
   readonly hold: Lock;
   /** Aborted when the handler must stop, or has thrown. In a handover, `hold` stays valid until the handler has settled. */
   readonly signal: AbortSignal;
