@@ -36,7 +36,7 @@ function shapeOf(reads: Reads, responses: readonly ResponseOp[]): unknown {
   return shape(reads);
 }
 
-/** Executes `reads` in one transaction. */
+/** Executes `reads` in one transaction. Without any operation, nothing is sent and `revision` is 0. */
 export async function readNamed<const Shape extends Readonly<Record<string, Reads>>>(
   store: Store,
   reads: Shape,
@@ -71,7 +71,9 @@ function send(
   store: Store,
   success: readonly RequestOp[],
   call: ReadOptions | OperationContext | undefined,
-): ReturnType<Store["txn"]> {
+): Promise<{ readonly responses: readonly ResponseOp[]; readonly header: { readonly revision: number } }> {
+  // The client adds a read of the first key to an empty transaction, and a restricted role may not read that key.
+  if (success.length === 0) return Promise.resolve({ responses: [], header: { revision: 0 } });
   const request = { compare: [] as Compare[], success, failure: [] };
   return call instanceof OperationContext
     ? call.race(store.txn(request, call.callOptions()))
