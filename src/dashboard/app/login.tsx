@@ -1,22 +1,25 @@
 import { type ReactNode, useState } from "react";
+import type { SessionInfo } from "../server/protocol.ts";
 import { messageOf, request } from "./api.ts";
 import { Notice } from "./components/index.ts";
 import { Brand } from "./icons.tsx";
 
 /** @param outage why no login can succeed now */
-export function Login({ outage }: { outage: string | undefined }): ReactNode {
+export function Login({
+  outage,
+  onLogin,
+}: {
+  outage: string | undefined;
+  onLogin: (session: SessionInfo) => void;
+}): ReactNode {
   const [error, setError] = useState<string>();
   const [isBusy, setBusy] = useState(false);
   const logIn = (form: HTMLFormElement): void => {
     setError(undefined);
     setBusy(true);
-    request("login", Object.fromEntries(new FormData(form))).then(
-      () => location.reload(),
-      (cause) => {
-        setError(messageOf(cause));
-        setBusy(false);
-      },
-    );
+    void request<SessionInfo>("login", Object.fromEntries(new FormData(form)))
+      .then(onLogin, (cause) => setError(messageOf(cause)))
+      .finally(() => setBusy(false));
   };
   return (
     <main className="login">

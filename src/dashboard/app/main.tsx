@@ -3,7 +3,8 @@ import "./styles.css";
 import { type ReactNode, useEffect, useState } from "react";
 import { createRoot } from "react-dom/client";
 import type { SessionInfo } from "../server/protocol.ts";
-import { events } from "./api.ts";
+import { events, refresh } from "./api.ts";
+import { reloadWithoutAsking } from "./leaving.ts";
 import { usePolled } from "./live.ts";
 import { Login } from "./login.tsx";
 import { Shell } from "./shell.tsx";
@@ -18,8 +19,20 @@ function App(): ReactNode {
     events.addEventListener("unauthenticated", expire);
     return () => events.removeEventListener("unauthenticated", expire);
   }, []);
+  const [lastUser, setLastUser] = useState<string>();
+  if (session.data?.user && lastUser === undefined) setLastUser(session.data.user);
+  // A user whose login had expired keeps the drafts. Another user must not see them.
+  const onLogin = ({ user }: SessionInfo): void => {
+    if (user !== lastUser) return reloadWithoutAsking();
+    setExpired(false);
+    refresh();
+  };
   const outage = session.error?.code === "LOGIN_UNAVAILABLE" ? session.error.message : undefined;
-  return expired || outage || session.data?.loginRequired ? <Login outage={outage} /> : <Shell session={session} />;
+  return expired || outage || session.data?.loginRequired ? (
+    <Login outage={outage} onLogin={onLogin} />
+  ) : (
+    <Shell session={session} />
+  );
 }
 
 // The server has turned the token of `quorate ui` into a cookie, so keep it out of copied links.

@@ -28,11 +28,18 @@ export async function openPage(browser: Browser, url: string): Promise<{ page: P
     if (message.text().includes("Content Security Policy")) problems.push(message.text());
   });
   page.on("dialog", (dialog) => {
+    // The browser asks this before it loses a draft. `asksBeforeLeaving` tests when.
+    if (dialog.type() === "beforeunload") return void dialog.accept();
     problems.push(`dialog: ${dialog.message()}`);
     void dialog.dismiss();
   });
   await page.goto(url);
   return { page, problems };
+}
+
+/** Whether the browser would ask the user before a reload, or before it closes the tab. */
+export function asksBeforeLeaving(page: Page): Promise<boolean> {
+  return page.evaluate(`!dispatchEvent(new Event("beforeunload", { cancelable: true }))`);
 }
 
 /** Query parameters whose value selects a different view, rather than a different item. */

@@ -1,20 +1,28 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { missing } from "../../support/programs.ts";
-import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
+import { asksBeforeLeaving, CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { startDashboard } from "./fixture.ts";
 
-test("the draft of a key outlasts another page and another writer", { skip: missing(CHROMIUM) }, async () => {
+test("the draft of a key outlasts another page, another writer and a refused reload", {
+  skip: missing(CHROMIUM),
+}, async () => {
   await using d = await startDashboard();
   await using browser = await launchBrowser();
   await d.q.kv.put("flags", "old");
   const { page, problems } = await openPage(browser, `${d.url}#/keys?key=flags`);
   const button = (name: string) => page.getByRole("button", { name, exact: true });
   await button("Edit").click();
+  assert.equal(await asksBeforeLeaving(page), false);
   await page.locator("textarea").fill("mine");
   await page.goto(`${d.url}#/overview`);
   await page.getByText("Nothing is running").waitFor();
   await d.q.kv.put("flags", "theirs");
+  page.removeAllListeners("dialog");
+  const asked = page.waitForEvent("dialog");
+  await page.evaluate("void setTimeout(() => location.reload())");
+  assert.equal((await asked).type(), "beforeunload");
+  await (await asked).dismiss();
 
   await page.goto(`${d.url}#/keys?key=flags&revision=abc`);
   await page.getByText('The revision "abc" is not a whole number').waitFor();
@@ -25,6 +33,7 @@ test("the draft of a key outlasts another page and another writer", { skip: miss
   await button("Save").click();
   await page.getByText("Key saved").waitFor();
   assert.equal((await d.q.kv.get("flags"))?.value, "mine");
+  assert.equal(await asksBeforeLeaving(page), false);
 
   await page.goto(`${d.url}#/keys`);
   await page.getByRole("link", { name: "flags" }).click();

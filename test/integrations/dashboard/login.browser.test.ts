@@ -1,12 +1,13 @@
 /** Tests the dashboard of a cluster with authentication enabled, on Quorate and on etcd. */
 import assert from "node:assert/strict";
 import { after, before, describe, test } from "node:test";
+import { readKeys } from "../../../src/client/kv/multi-read.ts";
 import { createDashboard } from "../../../src/dashboard/server/index.ts";
 import { connect } from "../../../src/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { ETCD, ETCDCTL, missing, output } from "../../support/programs.ts";
-import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
+import { asksBeforeLeaving, CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { caller, type DashboardUnderTest, NOW, post, startDashboard } from "./fixture.ts";
 import { listen } from "./mounted.ts";
 
@@ -91,6 +92,9 @@ for (const target of ["quorate", "etcd"] as const) {
       assert.deepEqual(idsOf((await ann("listTasks", { type: "resize", state: "done" })).tasks), ["x", "z", "y"]);
       assert.partialDeepStrictEqual((await ann("listWorkers", {})).rows, [{ pid: process.pid }]);
       assert.partialDeepStrictEqual(await ann("getOverview", {}), { waiting: 200, lackingWorker: 0, denied: "queue" });
+      // Both have nothing to read, and must send no transaction without operations.
+      assert.deepEqual((await ann("listTaskKeys", { type: "resize" })).rows, []);
+      assert.equal((await readKeys(q.store, [], undefined)).size, 0);
       const { id } = await type.submit(null, { delayMs: 1e9 });
       const message = { type: "resize", id, name: "approval", value: "1", messageId: "m", ...NOW };
       await assert.rejects(ann("sendTaskMessage", message), { status: 403 });
@@ -130,6 +134,30 @@ for (const target of ["quorate", "etcd"] as const) {
     });
 
     if (target === "etcd") return;
+    test("a draft outlasts an expired login, unless another user logs in", { skip: missing(CHROMIUM) }, async () => {
+      const ann = caller(dashboard.url);
+      await ann("login", ANN);
+      await ann("putKey", { key: "jobs/draft", value: "old", revision: 0 });
+      await using browser = await launchBrowser();
+      const { page } = await openPage(browser, `${dashboard.url}#/keys?key=jobs/draft`);
+      const logIn = async (name: string, password: string): Promise<void> => {
+        await page.getByLabel("Username").fill(name);
+        await page.getByLabel("Password").fill(password);
+        await page.keyboard.press("Enter");
+      };
+      await logIn(ANN.name, ANN.password);
+      await page.getByRole("button", { name: "Edit" }).click();
+      await page.locator("textarea").fill("mine");
+      await page.context().clearCookies();
+      await logIn(ANN.name, ANN.password);
+      assert.equal(await page.locator("textarea").inputValue(), "mine");
+
+      await page.context().clearCookies();
+      await logIn("root", "r");
+      await page.getByRole("button", { name: "Edit" }).waitFor();
+      assert.deepEqual([await page.locator("textarea").count(), await asksBeforeLeaving(page)], [0, false]);
+    });
+
     test("a browser logs in and out under a base path", { skip: missing(CHROMIUM) }, async (t) => {
       await using mounted = createDashboard({ endpoints: cluster.endpoints, basePath: "/admin/q" });
       await using browser = await launchBrowser();

@@ -3,7 +3,7 @@ import { after, before, describe, it } from "node:test";
 import type { Browser, Page } from "playwright-core";
 import { eventually } from "../../support/eventually.ts";
 import { missing } from "../../support/programs.ts";
-import { CHROMIUM, launchBrowser, openPage } from "./browser.ts";
+import { asksBeforeLeaving, CHROMIUM, launchBrowser, openPage } from "./browser.ts";
 import { type DashboardUnderTest, startDashboard } from "./fixture.ts";
 import { failTasks, rejectMessages } from "./work-data.ts";
 
@@ -93,6 +93,34 @@ describe("the dashboard's ID search and selected rows", { skip: missing(CHROMIUM
     await act("Retry 3 tasks");
     await see("Retried 3 of 3 tasks");
     await counted.result();
+  });
+
+  it("retries all failed tasks in the order of their submission, and no batch overtakes one that has failed", async () => {
+    const ids = Array.from({ length: 110 }, (_, at) => String(999 - at));
+    const type = d.q.tasks.type("backlog");
+    await failTasks(d.q, "backlog", ids, "down");
+    await page.goto(`${d.url}#/tasks?type=backlog`);
+    const sent: string[][] = [];
+    const asks: boolean[] = [];
+    await page.route("**/api/changeTasks", async (route) => {
+      asks.push(await asksBeforeLeaving(page));
+      const count = sent.push(
+        route
+          .request()
+          .postDataJSON()
+          .tasks.map(({ id }) => id),
+      );
+      const error = { code: "INTERNAL", message: "the second batch has failed" };
+      await (count === 2 ? route.fulfill({ status: 500, json: { error } }) : route.continue());
+    });
+    await act("Retry all failed");
+    await see("Retried 50 tasks. 60 of 110 did not succeed");
+    assert.equal(await type.count({ state: "failed" }), 60);
+    await act("Retry all failed");
+    await see("Retried 60 of 60 tasks");
+    await page.unrouteAll();
+    assert.deepEqual(sent, [ids.slice(0, 50), ids.slice(50, 100), ids.slice(50, 100), ids.slice(100)]);
+    assert.deepEqual([asks, await asksBeforeLeaving(page)], [[true, true, true, true], false]);
   });
 
   it("cancels a chain from its end, in requests that do not grow with the selection", async () => {

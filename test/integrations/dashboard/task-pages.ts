@@ -5,7 +5,7 @@ import type { Locator, Page } from "playwright-core";
 import { serveDashboard } from "../../../src/dashboard/server/server.ts";
 import type { Quorate } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import { launchBrowser, openPage } from "./browser.ts";
+import { asksBeforeLeaving, launchBrowser, openPage } from "./browser.ts";
 import { CHANGED, caller } from "./fixture.ts";
 
 const ONCE = { attempts: 1 };
@@ -258,7 +258,10 @@ export function testTaskPages(open: (stack: AsyncDisposableStack) => Promise<Quo
     await page.locator("textarea").fill('"yes"');
     await visit({ type: "approval" });
     await page.getByRole("link", { name: "a-1" }).click();
+    assert.equal(await asksBeforeLeaving(page), true);
     await press("Send");
     assert.equal(await handle.result(), "yes");
+    await see("Sent answer");
+    assert.equal(await asksBeforeLeaving(page), false);
   });
 }

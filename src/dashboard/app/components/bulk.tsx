@@ -3,6 +3,7 @@ import { type ReactNode, useState } from "react";
 import type { SkippedTask } from "../../../work/operations.ts";
 import { ApiError, describeFailure } from "../api.ts";
 import { formatCount } from "../format.ts";
+import { keepingPageOpen } from "../leaving.ts";
 import { Notice } from "./content.tsx";
 
 export interface Skip<Item> extends Omit<SkippedTask, "id"> {
@@ -20,7 +21,7 @@ export interface Outcome<Item> {
 export type ChangeBatch<Item> = (batch: readonly Item[]) => Promise<readonly Skip<Item>[]>;
 
 const CHANGED = { kind: "changed", reason: "it has changed since it was selected, or no longer exists" } as const;
-const NOT_ATTEMPTED = { kind: "refused", reason: "not attempted" } as const;
+export const NOT_ATTEMPTED = { kind: "refused", reason: "not attempted" } as const;
 const FIRST_LISTED = 10;
 const MORE_LISTED = 200;
 
@@ -56,12 +57,14 @@ export function oneByOne<Item>(
   change: (item: Item) => Promise<unknown>,
 ): (items: readonly Item[]) => Promise<Outcome<Item>> {
   return (items) =>
-    applyToBatches(
-      items.map((item) => [item]),
-      async (batch) => {
-        for (const item of batch) await change(item);
-        return [];
-      },
+    keepingPageOpen(() =>
+      applyToBatches(
+        items.map((item) => [item]),
+        async (batch) => {
+          for (const item of batch) await change(item);
+          return [];
+        },
+      ),
     );
 }
 

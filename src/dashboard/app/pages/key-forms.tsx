@@ -57,12 +57,12 @@ function ValueFields({
 }
 
 export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
-  const [form, setForm, discard] = useDraft(`new key ${prefix}`, () => ({
-    name: typedName(prefix) ?? prefix,
-    hasEscapes: typedName(prefix) === undefined,
-    value: "",
-    escaped: false,
-  }));
+  const start = typedName(prefix) ?? prefix;
+  const [form, setForm, discard] = useDraft(
+    `new key ${prefix}`,
+    () => ({ name: start, hasEscapes: typedName(prefix) === undefined, value: "", escaped: false }),
+    ({ name, value }) => value !== "" || !start.startsWith(name),
+  );
   const { name, hasEscapes, ...draft } = form;
   const key = hasEscapes ? name : escapedName(name);
   const open = (): void => {
@@ -129,10 +129,11 @@ export function KeyEditor({
   original: KeyVersion;
   onClose: () => void;
 }): ReactNode {
-  const [edit, setEdit, discard] = useDraft<Edit>(`key ${name}`, () => {
-    const { value, escaped, revision } = original;
-    return { value, escaped, revision, original };
-  });
+  const [edit, setEdit, discard] = useDraft<Edit>(
+    `key ${name}`,
+    () => ({ value: original.value, escaped: original.escaped, revision: original.revision, original }),
+    ({ value }) => value !== original.value,
+  );
   const { original: _, revision, ...draft } = edit;
   const close = (): void => {
     discard();

@@ -4,7 +4,8 @@ import type { Input } from "../../../server/protocol.ts";
 import type { FilterFields } from "../../../server/routes/task-filter.ts";
 import type { Matches } from "../../../server/routes/task-matches.ts";
 import type { Loose } from "../../api.ts";
-import { applyToBatches, get, type Outcome, send } from "../../components/index.ts";
+import { applyToBatches, get, NOT_ATTEMPTED, type Outcome, send } from "../../components/index.ts";
+import { keepingPageOpen } from "../../leaving.ts";
 import { isFinished } from "./task-state.tsx";
 
 export type Filter = Loose<FilterFields> & { readonly type: string };
@@ -34,21 +35,36 @@ export async function findAll(
 }
 
 /** @param proceeds is called before each request, and returns false to stop. It must then keep returning false. */
-export async function changeAll<Task extends Match>(
+export function changeAll<Task extends Match>(
   change: BulkChange,
   tasks: readonly Task[],
   proceeds: (outcome?: Outcome<Task>) => boolean = () => true,
+): Promise<Outcome<Task>> {
+  return keepingPageOpen(() => changeInBatches(change, tasks, proceeds));
+}
+
+async function changeInBatches<Task extends Match>(
+  change: BulkChange,
+  tasks: readonly Task[],
+  proceeds: (outcome?: Outcome<Task>) => boolean,
 ): Promise<Outcome<Task>> {
   const { operation } = change;
   const needsOrder = operation === "remove" ? !tasks.every(({ state }) => isFinished(state)) : operation !== "wake";
   const batches = needsOrder
     ? await batchesFor(async (request) => (proceeds() ? await get("getTaskLinks", request) : []), operation, tasks)
     : inAnyOrder(tasks);
+  // Later batches would overtake a failed one. Other types continue, because a role may be denied only one.
+  const failedTypes = new Set<string>();
   return await applyToBatches(
     batches,
     async (batch) => {
+      const type = batch[0]?.type ?? "";
+      if (failedTypes.has(type)) return batch.map((item) => ({ item, ...NOT_ATTEMPTED }));
       const shown = batch.map(({ id, state, asOf }) => ({ id, state, asOf }));
-      const { skipped } = await send("changeTasks", { ...change, type: batch[0]?.type ?? "", tasks: shown });
+      const { skipped } = await send("changeTasks", { ...change, type, tasks: shown }).catch((error: unknown) => {
+        if (needsOrder) failedTypes.add(type);
+        throw error;
+      });
       return batch.flatMap((item) => skipped.filter(({ id }) => id === item.id).map((skip) => ({ ...skip, item })));
     },
     proceeds,

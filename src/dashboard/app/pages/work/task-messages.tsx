@@ -37,6 +37,7 @@ interface Draft {
 }
 
 const blankDraft = (): Draft => ({ value: "", messageId: newId() });
+const isUnsent = ({ value, progress }: Draft): boolean => value !== "" && progress !== "sent";
 
 /** `identity` differs for each new wait, even if it has the same name. */
 function receivesOf({ waitingFor = [], receives }: TaskView): { names: string[]; identity: string } {
@@ -63,7 +64,7 @@ export function MessageForm({
   /** How often the user has asked for the form. */
   requests: number;
 }): ReactNode {
-  const [draft, setDraft] = useDraft(JSON.stringify(["message", task.type, task.id]), blankDraft);
+  const [draft, setDraft] = useDraft(JSON.stringify(["message", task.type, task.id]), blankDraft, isUnsent);
   const namesId = useId();
   const nameInput = useRef<HTMLInputElement>(null);
   useEffect(() => {

@@ -27,13 +27,11 @@ export function SubmitButton({ type }: { type?: string }): ReactNode {
 
 export function SubmitPage({ type: given = "" }: { type: string | undefined }): ReactNode {
   // The ID is chosen here, so that a repetition after an error submits nothing twice.
-  const [draft, setDraft, discard] = useDraft(`task ${given}`, () => ({
-    type: given,
-    id: newId(),
-    key: "",
-    delay: "",
-    input: "",
-  }));
+  const [draft, setDraft, discard] = useDraft(
+    `task ${given}`,
+    () => ({ type: given, id: newId(), key: "", delay: "", input: "" }),
+    ({ key, input }) => key !== "" || input !== "",
+  );
   const readOnly = useReadOnly();
   const { type, id, key, delay, input } = draft;
   const field = (name: keyof typeof draft) => ({
