@@ -68,6 +68,23 @@ scenario("a retry is refused while another task holds the key, and accepted afte
   assert.deepEqual([await first.retry(), await first.result(), await markers(client.q)], [true, "first", 0]);
 });
 
+for (const [onConflict, options] of Object.entries({ keep: FINISHED, replace: REPLACING })) {
+  scenario(
+    `only a replacement bars the retry of a task whose queueMs has freed its key: ${onConflict}`,
+    async (client) => {
+      const type = client.q.tasks.type("t");
+      const first = await type.submit("first", { ...options, queueMs: 1_000 });
+      await client.sleep(120_000);
+      const next = await type.submit("next", options);
+      work(type, (input) => input);
+      await assert.rejects(first.result());
+      assert.equal(await next.result(), "next");
+      if (onConflict === "replace") await assert.rejects(first.retry(), REPLACED);
+      else assert.deepEqual([await first.retry(), await first.result()], [true, "first"]);
+    },
+  );
+}
+
 scenario("a task that has held its key until its start is retried without it", async (client) => {
   const { type, first } = await failed(client, STARTED);
   await first.retry();
