@@ -242,7 +242,8 @@ describe("the CLI on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_000, c
          AND NOT has_function_privilege($1, oid, 'EXECUTE')`,
       [role, quoted(schema)],
     );
-    assert.deepEqual(withheld, [{ name: "salaries" }]);
+    // A trigger runs without a privilege on its function, which the submission with `unique` below shows.
+    assert.deepEqual(withheld, [{ name: "salaries" }, { name: "stamp_relay" }]);
     await admin.end();
 
     await using q = await connect(url, { ...PATIENT, schema, sessionTtlMs: 120_000 });
@@ -257,12 +258,14 @@ describe("the CLI on PostgreSQL", { skip: missing(POSTGRES), timeout: 400_000, c
       await tx.guard(lock);
       await client.query(`SELECT ${quoted(schema)}.submit('double', '6', 'from SQL')`);
       const task = await tx.submit(double, 5);
+      const relay = await tx.submit(double, 7, { unique: { key: "seven", until: "finished" } });
       await client.query("COMMIT");
-      return [task, double.handle("from SQL")];
+      return [task, double.handle("from SQL"), relay];
     });
     client.release();
     await own.end();
-    assert.deepEqual(await Promise.all(submitted.map((task) => task.result({ timeoutMs: 120_000 }))), [10, 12]);
+    const [plain, fromSql, { id }] = await Promise.all(submitted.map((task) => task.result({ timeoutMs: 120_000 })));
+    assert.deepEqual([plain, fromSql, await double.handle(id).result({ timeoutMs: 120_000 })], [10, 12, 14]);
     await pool.query("CREATE ROLE bystander");
     await fails(1, /cannot grant access to "bystander": connect as the owner/, "migrate --grant bystander", env);
     const file = join(folder, "granted.jsonl");
