@@ -34,7 +34,8 @@ export interface MockTaskOptions<State = unknown>
  *
  * A step runs its function once, and passes its effects, outputs and log lines to the task's methods. `sleep` returns at
  * once, `patched` is true, `hasStep` is false, and `checkpoint` sets `state`. `receive`, `receiveRequest`, `call`, `spawn`,
- * `continueWith` and the methods of a `group` reject unless you replace them. The other writes do nothing.
+ * `continueWith` and the methods of a `group` reject unless you replace them. The other writes do nothing. In a race,
+ * `sleep` wins against a step.
  * @throws QuorateError `INVALID_ARGUMENT` for an unknown member
  * @example
  * ```ts

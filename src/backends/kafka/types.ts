@@ -25,7 +25,12 @@ export interface KafkaOptions extends BackendOptions {
    * How long an unresponsive consumer keeps its partitions, in ms. Default 10 s. Brokers usually require at least 6 s.
    */
   readonly sessionTtlMs?: number;
-  /** The default of `create` for this client's topics. Default true. */
+  /**
+   * The default of `create` for this client's topics. Default true.
+   *
+   * Consumers recognize a topic that was deleted and created again by its ID, so they can miss the change where topics
+   * have none: before Kafka 2.8, on Event Hubs, and on older Redpanda.
+   */
   readonly create?: boolean;
   /** Enables TLS, as `kafkas://` does. */
   readonly tls?: TlsOptions;

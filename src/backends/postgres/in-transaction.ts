@@ -58,6 +58,10 @@ export class InTransaction {
    * Checks that everything in `held` is still held, and keeps it from passing to another holder until the transaction
    * ends. If this call fails, the transaction cannot commit. Commit before you release a lock, and before a handler
    * returns or waits.
+   *
+   * If Quorate's role could not terminate the transaction's backend, it limits the transaction's
+   * `idle_in_transaction_session_timeout` to the TTL plus `guardTimeoutMs`. That does not interrupt a running
+   * statement.
    * @throws QuorateError `FENCED`; `FAILED_PRECONDITION` outside a transaction, on a standby or in another database
    */
   guard(...held: readonly Guardable[]): Promise<void> {
@@ -68,6 +72,8 @@ export class InTransaction {
    * Completes a task or a step with `result` if and only if the transaction commits, so that its SQL takes effect exactly
    * once. Await it, commit, and then return. After the commit, the function's own return value or error is ignored, and
    * so are later effects. If this call fails, the transaction cannot commit.
+   *
+   * The effects' keys must fit the store. That is checked before the transaction can commit.
    * @param context a task handler's context, or the argument of a step's function
    * @returns `result`
    * @throws QuorateError the errors of `guard`; `INVALID_ARGUMENT` for a result over 1.3 MB (14 MiB for a step),
@@ -79,8 +85,9 @@ export class InTransaction {
   }
 
   /**
-   * Like `complete` for each of a batch handler's tasks, with as many statements and locks as for one. A task that is left
-   * out gets its outcome from the handler as usual.
+   * Like `complete` for each of a batch handler's tasks, in at most two statements and with two advisory locks. A task
+   * that is left out gets its outcome from the handler as usual. It refuses results whose `id`s are the inputs, or
+   * their `id`s, in another order.
    * @param results one for each of `tasks`, in their order; default: `null` for all
    * @throws QuorateError the errors of `complete`; `FENCED` if any of the tasks is cancelled or no longer held
    */
@@ -91,6 +98,13 @@ export class InTransaction {
   /**
    * Submits a task with `debounce` or `unique`, exactly once, if and only if the transaction commits. A worker of the type
    * makes that submission after the commit, in the order of its key.
+   *
+   * The task that makes it is a *relay*. A key's relays take effect in the order of their commits. After `SET
+   * TRANSACTION READ ONLY`, a relay counts from its call, and with `SET CONSTRAINTS ALL IMMEDIATE` from when that
+   * applies. Relays with
+   * `unique` that wait together submit one task, but each batch of 256 rows that leaves the inbox can submit one. A
+   * relay that waits for `maxLength` can notice free capacity 30 s late. The submitted task's `submittedAt` is the time
+   * of this call.
    * @returns the task that makes it, whose result has the ID of the submitted task
    * @throws QuorateError the errors of the other form, except `QUEUE_FULL`: the submission waits for capacity
    */
@@ -119,6 +133,8 @@ export class InTransaction {
   /**
    * Like `submit` for each task, in at most three statements for up to 5,000 tasks or 4 MB. Returns the handles in order.
    * If it rejects one task, or they do not all fit within `maxLength`, it submits none.
+   *
+   * `timeoutMs` and `signal` end the call only before its first insert.
    * @throws QuorateError the errors of `submit`
    */
   submitAll<In, Out, Parsed = In, Messages extends TaskMessages = TaskMessages>(
@@ -160,6 +176,10 @@ export class InTransaction {
   /**
    * Sends a workflow a message, exactly once, if and only if the transaction commits. The workers of its type deliver the
    * messages to each workflow in order. A message that is committed before a timeout is in time for it.
+   *
+   * While a `receive` of the message's name is open, the workflow's sleeps and timeouts wait for the delivery, unless
+   * that has failed or the mailbox is full. If the delivery is stuck, the worker warns with `QUORATE_NO_PROGRESS` after
+   * a minute, and lets them end after an hour.
    * @returns the task that delivers it. That waits while the workflow has failed. It fails if the workflow is done or
    * cancelled, or does not exist within an hour.
    * @throws QuorateError the errors of `submit`; `INVALID_ARGUMENT` if the value is null or does not match its schema

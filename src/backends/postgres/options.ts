@@ -23,6 +23,8 @@ export interface PostgresOptions extends QuorateOptions, Omit<BackendOptions, "s
   /**
    * The most connections for all purposes: calls, leases and notifications. At least 2. With 2, the client does not
    * listen, even with `listenUrl`, and polls every `pollMs`. Default: no limit besides `maxConnections`.
+   *
+   * One connection is for leases. From a total of 3, one listens, and the rest serve calls.
    */
   readonly maxTotalConnections?: number;
   /** Opens up to `maxConnections` as soon as calls overlap, instead of only under a lasting load. Default false. */

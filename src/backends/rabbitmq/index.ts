@@ -32,6 +32,10 @@ export type {
 
 /**
  * Connects to a RabbitMQ node or cluster. `connectTimeoutMs` is divided among the hosts.
+ *
+ * The client tries the next host also if a node does not respond for a third of `requestTimeoutMs` (at least 5 s). A
+ * consumer also moves if its node delivers nothing while another reports ready messages. That check needs a third
+ * connection.
  * @param url such as `amqp://user:password@host1,host2/vhost`, or `amqps://` for TLS
  * @throws QuorateError `INVALID_ARGUMENT`, `UNAVAILABLE`, `AUTH_FAILED`, `PERMISSION_DENIED`, `FAILED_PRECONDITION`
  */

@@ -21,7 +21,11 @@ import type {
   RabbitMqSendOptions,
 } from "./options.ts";
 
-/** The AMQP properties that a message's publisher set. */
+/**
+ * The AMQP properties that a message's publisher set.
+ *
+ * A retry or dead letter keeps `userId` only if that is the client's `username`, and that option is not a function.
+ */
 export interface RabbitMqProperties {
   readonly contentType?: string;
   readonly contentEncoding?: string;
@@ -59,7 +63,11 @@ export interface RabbitMqDeadLetter<T = unknown> extends QueueDeadLetter<T>, Rab
 /** A queue on RabbitMQ. */
 export interface RabbitMqQueue<In, Out = In> extends MessageQueue<In, Out> {
   readonly deadLetters: DeadLetterQueue<RabbitMqDeadLetter<Out>>;
-  /** Resolves when a majority of the queue's replicas has stored the message. */
+  /**
+   * Resolves when a majority of the queue's replicas has stored the message.
+   *
+   * Its count for `maxLength` is up to 250 ms old, or 30 s for other clients' delayed messages.
+   */
   send(value: In, options?: RabbitMqSendOptions): Promise<SentMessage>;
   /** Sends messages in as few round trips as possible. Not atomic. */
   sendAll(values: readonly In[], options?: RabbitMqSendOptions): Promise<readonly SentMessage[]>;

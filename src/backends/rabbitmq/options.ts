@@ -20,6 +20,8 @@ export interface RabbitMqOptions extends Omit<BackendOptions, "sessionTtlMs"> {
   /**
    * Also calls the `password` function at this interval, in ms, and sends a changed result on the open connections. Set it
    * for OAuth 2 tokens, because the broker denies access once a connection's token has expired. Default: never.
+   *
+   * Set it well below the time that a token has left when your function replaces it.
    */
   readonly passwordRefreshMs?: number;
   /** Heartbeat timeout in ms, rounded up to seconds. Default: the URL's `heartbeat` (seconds), or 10 s. */
@@ -33,7 +35,14 @@ export interface RabbitMqOptions extends Omit<BackendOptions, "sessionTtlMs"> {
   readonly maxMessageBytes?: number;
   /** Set it to the broker's `consumer_timeout`. A message is prefetched for at most a sixth of it. Default 30 min. */
   readonly consumerTimeoutMs?: number;
-  /** The default of `create` for this client's queues. Default true. */
+  /**
+   * The default of `create` for this client's queues. Default true.
+   *
+   * Without the delay queues, delayed sends fail, and retries circulate in the main queue with a warning. To declare
+   * them, send once with the longest delay from a client that may. Without a durable `quorate.dead.NAME`, dead letters
+   * stay undelivered in the main queue, with a warning. Without `quorate.lock.NAME`, dead-letter operations can miss
+   * letters that another client is scanning.
+   */
   readonly create?: boolean;
 }
 

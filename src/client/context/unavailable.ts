@@ -80,6 +80,8 @@ export class UnavailableError extends SnoozeError {
  * tries one task at a time, with a backoff, until one runs. A `catch` block around the call must rethrow the error.
  *
  * The handler runs again even with `attempts: 1`, so call this before any work that must not be repeated.
+ *
+ * A stored reason is truncated to 1,024 characters, and is encrypted if the task type is.
  * @param reason shown in the task's status and the worker's warnings
  * @example
  * ```ts

@@ -124,6 +124,8 @@ export interface RateLimiterStatus {
   /**
    * The time in ms until the window or pause ends that bounds `remaining`, or 0 if there is none. It is accurate to
    * about a second, and on Redis to a millisecond.
+   *
+   * During a pause, it is the pause's end if the window would then have space, and otherwise the window's.
    */
   readonly resetMs: number;
   readonly paused: boolean;

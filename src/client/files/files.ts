@@ -187,14 +187,23 @@ export class Files {
     }
   }
 
-  /** Reads every copy of every file and reports the bad copies. With `repair`, also rewrites them. */
+  /**
+   * Reads every copy of every file and reports the bad copies. With `repair`, also rewrites them.
+   *
+   * It can miss a file that is renamed while it runs.
+   */
   async verify(options?: FileVerifyOptions): Promise<FileVerifyReport> {
     options = checkOptions("files.verify", options, rules.VERIFY);
     using ctx = this.#context(options);
     return await verify(this.#catalog, await this.#storages(), options, ctx);
   }
 
-  /** Deletes contents that have been unreferenced for the grace period. It is safe to run at any time. */
+  /**
+   * Deletes contents that have been unreferenced for the grace period. It is safe to run at any time.
+   *
+   * An upload is spared while its session lasts (default TTL: ten minutes), and fails with `SESSION_LOST` afterwards.
+   * Its grace period starts at the next `gc()`.
+   */
   async gc(options?: FileGcOptions): Promise<FileGcReport> {
     options = checkOptions("files.gc", options, rules.GC);
     using ctx = this.#context(options);

@@ -35,6 +35,9 @@ export interface EncryptedOptions<In = unknown, Out = In> {
 
 /**
  * Returns a codec that encrypts values with XChaCha20-Poly1305. As the codec of a task type, it also encrypts errors and logs.
+ *
+ * A handle with the codec takes any value that starts like `quorate.enc:1:ID:` for a ciphertext, even if a handle
+ * without the codec wrote it. With `decryptOnly`, it therefore encrypts such a value. JSON never starts that way.
  * @throws QuorateError `INVALID_ARGUMENT`; when decoding, `ENCRYPTION_KEY_MISSING`, `DECRYPTION_FAILED` or `NOT_ENCRYPTED`
  */
 export function encrypted<Out, In = Out>(options: EncryptedOptions<In, Out>): Codec<In, Out> {

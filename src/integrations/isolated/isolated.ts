@@ -35,6 +35,16 @@ const REQUIRED: Readonly<Record<Kind, readonly string[]>> = {
 /**
  * Returns a task handler that runs the default export of a module in a child process. Create it once, because it owns its
  * children. Pass the type of that export to keep its input and result types.
+ *
+ * A child flushes its OpenTelemetry spans and metrics before it ends, within `killAfterMs`, or within 1 s after the
+ * worker has exited.
+ *
+ * A worker that gives a task back because all children are busy pauses for 250 ms.
+ *
+ * On Windows, which is untested, a child runs `taskkill /t` on itself when it is killed after an abort, exceeds
+ * `maxRssMb`, or is replaced while a subprocess is running. If the child crashes or the worker exits, only the child's
+ * direct subprocesses end with it. A program that was started through a shell continues, as it does if only its shell
+ * is killed.
  * @param moduleUrl a file URL or an absolute path
  * @throws QuorateError `INVALID_ARGUMENT`, or `CONFIG` if Bun or Deno cannot start such a child
  * @example

@@ -76,6 +76,12 @@ export class Replica {
 
   /**
    * Starts a link, which copies the whole replica to and from another store until it is closed. It retries every failure.
+   *
+   * It retries at most 5 s after a failure, and notices a lost connection within 15 s. It tries a damaged, too large or
+   * refused record again after 10 to 20 s, then less often, and on each `caughtUp()`. After `quorate restore --merge`,
+   * it reads the overwritten values once, to verify them.
+   *
+   * A `connect()` in progress can delay the process's exit after the link is closed.
    * @param remote a function that connects to the other store. The link calls it again after a failure, and closes the
    * clients that it returns. If you pass a client instead, it stays open.
    * @throws QuorateError `INVALID_ARGUMENT`

@@ -42,6 +42,11 @@ const LOCK_REMEDY =
  * step's function and before each handler ends. Every run must have the same outcome and the same steps. Further runs
  * look for values that a replay loses, and test the version in `deploy`.
  *
+ * Steps may return random values, because the handler always gets the first run's results. A changed value is reported
+ * only if 20 more runs confirm it. A fake service may fail in a step's first attempts, but another error after a crash
+ * is a real failure. A crash takes about two virtual seconds. It is reported if it changes the winner of a race, or
+ * runs both branches of a patch. Long waits cost no time, but leases and `keepMs` do not expire in them.
+ *
  * @throws QuorateError `WORKFLOW_DIFFERS` for the first crash that changes them; `TIMEOUT` if the first run does not end
  * @example
  * ```ts

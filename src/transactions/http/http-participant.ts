@@ -70,6 +70,11 @@ const PARTICIPANT: Spec<HttpParticipantOptions> = {
 export interface HttpHandle {
   /**
    * Runs an operation in the service as part of the transaction.
+   *
+   * A call that times out, is aborted or loses its response is abandoned, and the service undoes it. The service cannot
+   * confirm that if another call has run in the branch since; if it does not implement the undo, its participant has no
+   * `undo` in its savepoints, or the storage engine has no savepoints; if the undo fails or its confirmation is lost;
+   * or if more than 100 calls were abandoned since the last successful one.
    * @param path the operation's name, defined by the service
    * @param body must be JSON-serializable
    * @returns the service's response, decoded from JSON and not validated

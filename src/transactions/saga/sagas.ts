@@ -60,6 +60,8 @@ import { checkOtherTypes, checkPeriodically } from "./unmatched.ts";
 export interface SagaOptions {
   /**
    * The timeout in ms, after which a saga is compensated unless it is past its pivot. By default, there is no timeout.
+   *
+   * It runs from the saga's start time, on the current owner's clock.
    */
   readonly timeoutMs?: number;
   /** How long a finished saga is retained, in ms; default one week, as in a barrier. Stuck sagas do not expire. */
@@ -67,6 +69,8 @@ export interface SagaOptions {
   /**
    * Adds the saga's start time to `context.key` and `context.branch`, so that a saga that reuses the ID of an expired
    * one shares no idempotency key with it. Sagas that have begun keep their keys. Default: true.
+   *
+   * With false, a barrier that has forgotten a step cannot notice that, and reports its compensation as `empty`.
    */
   readonly uniqueKeys?: boolean;
   /** Maximum number of sagas that this process runs concurrently; default 100. */
@@ -254,6 +258,8 @@ export class SagaDefinition<Input, Outputs> extends SagaType<Input, Outputs> imp
 
   /**
    * Stops starting steps, waits for running steps, and releases the sagas so that other processes can resume them.
+   *
+   * Closing never exceeds `attempts`, and uses no attempt of a step that has not started.
    * @throws QuorateError `TIMEOUT`, `ABORTED`; the running steps are then aborted
    */
   async close(options?: CallOptions): Promise<void> {

@@ -72,6 +72,12 @@ const DEADLOCK_ATTEMPTS = 100;
 
 /**
  * Creates an idempotency barrier in a PostgreSQL, MariaDB or MySQL table.
+ *
+ * On PostgreSQL, a duplicate call waits for the synchronous standby too. The barrier cannot see a cancelled `COMMIT`,
+ * because your `transaction` function sends it. Throw there if the client has emitted a `notice` whose `routine` is
+ * `SyncRepWaitForLSN`.
+ *
+ * `sweep()` records how far it has deleted in the row `#horizon`.
  * @throws QuorateError `INVALID_ARGUMENT`
  * @example
  * ```ts

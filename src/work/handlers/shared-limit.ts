@@ -28,6 +28,9 @@ interface Pool {
 /**
  * Limits the running tasks of several workers in one process, across task types. Each keeps its own `concurrency` too.
  *
+ * Waiting workers get one slot each, in turn. A batch that is filling starts early if another worker needs a slot.
+ * Workers do not prefetch or start tasks eagerly, so very short tasks have a lower throughput.
+ *
  * @example
  * ```ts
  * const sharedLimit = new SharedLimit({ concurrency: 8 });

@@ -11,6 +11,8 @@ export interface QueueOptions {
   /**
    * Minimum time for which a deduplication ID is remembered, in ms; default 5 minutes. Outside a transaction, `send`
    * keeps it for over 15 minutes longer.
+   *
+   * In a transaction, an ID lasts up to a quarter longer than `dedupeMs`.
    */
   readonly dedupeMs?: number;
   /** Maximum number of delivery attempts before a message is dead-lettered; default 5. */

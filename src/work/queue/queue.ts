@@ -368,6 +368,9 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * Runs `handle` for each message. If `handle` returns, the message is acknowledged. If it throws, the message is
    * retried later, or dead-lettered after its last attempt. The next handler starts before the acknowledgement is
    * confirmed.
+   *
+   * When over 10,000 keys wait for a retry or snooze in one consumer, it warns, and each further key occupies a
+   * prefetch slot.
    */
   process(handle: (message: Delivery<Out>) => Promise<unknown>, options: ProcessorOptions = {}): Processor<Out> {
     is.callback(handle, "queue.process", "handle");
@@ -390,6 +393,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * Like `process`, but `handle` gets up to `size` messages, with at most one of each key. It can call `ack`, `fail` or
    * `snooze` on each. The rest are acknowledged when it returns. If `handle` throws, it is called again with each half
    * of the batch, until the message that causes the error is alone. Only that one uses an attempt.
+   *
+   * Messages that wait `visibilityMs` for the other half of their batch are redelivered without using an attempt.
    */
   processBatch(handle: MessageBatchHandler<Delivery<Out>>, options: BatchProcessorOptions = {}): Processor<Out> {
     is.callback(handle, "queue.processBatch", "handle");
@@ -431,7 +436,11 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
     return (await this.#sessions.store.range(rangeRequest(this.layout.paused), options)).count > 0;
   }
 
-  /** Returns the consumers that are receiving from this queue, in all processes. */
+  /**
+   * Returns the consumers that are receiving from this queue, in all processes.
+   *
+   * It needs read permission only on the queue's own keys, as does `workerCount`.
+   */
   async workers(options?: CallOptions): Promise<WorkerInfo[]> {
     return await workersOf(this.#sessions.store, "queue", [this.name], checkOptions("queue.workers", options, is.CALL));
   }
@@ -445,6 +454,8 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
    * Deletes the ready and delayed messages, and returns their number. Messages that a consumer holds, and dead letters,
    * are kept. Not atomic. Deduplication IDs are kept too. A message sent during the call may or may not be deleted.
    * Unknown options are rejected, as by the bulk calls of `deadLetters`.
+   *
+   * A message with a `key` counts as ready while it waits for a retry, so it is deleted too.
    */
   purge(options?: QueuePurgeOptions): Promise<number> {
     return purgeQueue(this.#sessions.store, this.layout, options);

@@ -269,6 +269,8 @@ export class Schedules {
 
   /**
    * Submits due tasks until the signal is aborted.
+   *
+   * It warns about a schedule that it cannot evaluate, such as one with a time zone that its runtime lacks.
    * @throws QuorateError the error that stopped the scheduler
    */
   async run(options: Pick<CallOptions, "signal"> = {}): Promise<void> {

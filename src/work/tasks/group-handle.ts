@@ -43,6 +43,8 @@ export class TaskGroupHandle {
 
   /**
    * Counts the members, including those that have expired or were purged.
+   *
+   * A member that was purged from a full store can count as unfinished for some minutes.
    * @throws QuorateError `TASK_UNKNOWN` if the parent does not exist
    */
   async counts(options?: CallOptions): Promise<GroupCounts> {

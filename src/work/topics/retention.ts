@@ -30,7 +30,7 @@ export interface Retention {
   readonly retainMs?: number;
   /**
    * Minimum number of message bytes to retain, divided among the partitions. `retainMs` can delete messages earlier.
-   * Each partition can exceed its share by 3% and one message.
+   * Each partition keeps its newest messages until they reach its share, and can exceed that by 3% and one message.
    */
   readonly retainBytes?: number;
   /**

@@ -18,6 +18,9 @@ export interface PartitionsOptions {
   /**
    * No partition is assigned until this many processes have joined. A call of `own` that has seen an owner never waits
    * again. Default 1.
+   *
+   * An owner that the call saw while it waited for its `instanceId` counts too. When one process takes a partition,
+   * the others stop waiting.
    */
   readonly minMembers?: number;
 }

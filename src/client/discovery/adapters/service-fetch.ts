@@ -49,6 +49,10 @@ const FETCH: Spec<ServiceFetchOptions> = { ...CALLER, fetch: is.callback, keyHea
  *
  * As the `fetch` of an `httpParticipant`, it keeps each branch of a transaction on the instance that began it.
  *
+ * With a custom `fetch`, `integrity` or `mode: "same-origin"`, it cannot see redirects, and retries a POST only if the
+ * connection error names the instance, which undici's error for a tunnel does not. If an instance redirects to itself
+ * and then stops listening, the POST is repeated. `redirect: "manual"` prevents that.
+ *
  * @example
  * ```ts
  * await using call = serviceFetch(q.services, { policy: "peakEwma" });

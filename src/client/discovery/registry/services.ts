@@ -83,6 +83,10 @@ export class Services implements ServiceDiscovery {
    *
    * If a crashed process has left an instance with the same ID, address and port, it waits for that one to expire.
    *
+   * If the process is still alive, the call throws `TAKEN` once that renews its session, by default within 4 s. An
+   * instance
+   * with another address or port, or of the same session, gives `TAKEN` at once.
+   *
    * @param given `session` defaults to the client's shared session, which is replaced if it is lost
    * @throws QuorateError `TAKEN` if the ID is in use, or still is after `timeoutMs`; `INVALID_ARGUMENT` for an invalid field
    */

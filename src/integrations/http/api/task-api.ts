@@ -23,6 +23,13 @@ export interface TaskApi extends AsyncDisposable {
 /**
  * Creates an HTTP handler with which programs in any language submit, await, cancel and talk to tasks of the given types.
  *
+ * In a body, a number gets 400 if no double holds it (`9007199254740993`, `1e999`), or if it is an integer that
+ * JavaScript writes with other digits (`1152921504606846976`, but not `1152921504606847000`). Any other with a fraction
+ * or an exponent, such as `1152921504606846976.0`, is read as the nearest double.
+ *
+ * If a finished task expires or is removed, its readers continue until the store's next compaction, and then get
+ * `TASK_UNKNOWN`.
+ *
  * @throws QuorateError `INVALID_ARGUMENT` naming the invalid option, also if `authorize` is missing
  * @example
  * ```ts

@@ -26,6 +26,8 @@ const CALL = "httpHandler";
  *
  * Inside a step, pass the step's context as the third argument, so that the request has its own idempotency key.
  * Otherwise the task fails.
+ *
+ * A failure's reason omits the URL, which is in the error's `cause` on the worker.
  * @throws QuorateError `INVALID_ARGUMENT`
  * @example
  * ```ts

@@ -25,7 +25,12 @@ export interface HttpHandlerOptions {
   readonly timeoutMs?: number;
   /** A larger result fails its task. Default: 1 MiB; at most 14 MiB. */
   readonly maxResponseBytes?: number;
-  /** Enables long jobs. Without it, a 202 fails the task. */
+  /**
+   * Enables long jobs. Without it, a 202 fails the task.
+   *
+   * If a worker crashes while it applies the callback of a last attempt, the task fails, and `handle.retry()` applies
+   * the stored outcome.
+   */
   readonly callback?: HttpCallbackOptions;
   /** Further headers for each task and probe, such as a gateway's credentials. They are not signed. */
   readonly headers?: Readonly<Record<string, string>>;
@@ -43,6 +48,9 @@ export interface HttpHandlerOptions {
   /**
    * When a HEAD request precedes a task. A task that is sent without one can lose an attempt to a proxy's 502. Default:
    * `"auto"`, which is `"always"` until the responses indicate a rate limit.
+   *
+   * Behind round robin, a worker shifts the order of probes and tasks with an extra probe by a task's third attempt,
+   * except after a 500.
    */
   readonly probe?: "auto" | "always" | "afterFailure";
   /**

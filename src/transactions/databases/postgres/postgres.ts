@@ -141,6 +141,14 @@ const TERMINATE_TIMEOUT_MS = 2_000;
  * GRANT SELECT, INSERT, UPDATE, DELETE ON public.quorate_3pc TO shop;
  * ```
  *
+ * While no synchronous standby responds, each new prepared branch, batch of three-phase records, or sole commit through
+ * a wrapper or pooler can leave a backend waiting.
+ *
+ * To wait for a standby again, the user needs `EXECUTE` on `lo_create`, `lo_unlink` and `pg_advisory_xact_lock`, which
+ * is the default. Without it, retries warn and do not wait for the standby. Without `EXECUTE` on
+ * `pg_try_advisory_xact_lock` and `pg_advisory_xact_lock_shared`, status checks and retries wait one at a time. A pool
+ * wrapper must forward its clients' `notice` events. Otherwise only `COMMIT PREPARED` is protected.
+ *
  * @param name identifies the database in transaction records: unique, the same in every process, and at most 60
  * characters
  * @param source a `pg` pool (which the caller must close), pool options or a URL

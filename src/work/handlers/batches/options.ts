@@ -8,7 +8,13 @@ import type { ShutdownPolicy } from "../attempts/life-cycle.ts";
 
 /** Options of `workBatch` and `processBatch`. */
 export interface BatchOptions {
-  /** Maximum number of items in a batch, up to 1,000; default 100. */
+  /**
+   * Maximum number of items in a batch, up to 1,000; default 100.
+   *
+   * A retried item shares a batch only with other retried items. It runs alone in its last attempt, and for tasks and
+   * queues also if its retry has no delay or is of a message with a key. Payloads over 64 KiB count in units of 256
+   * KiB, and a worker loads at most 64 MiB of them. Further ones wait for a later batch.
+   */
   readonly size?: number;
   /** How long an item waits for its batch to fill, up to an hour; default 100 ms. */
   readonly maxWaitMs?: number;

@@ -50,6 +50,10 @@ export interface CancelAllOptions extends BulkOptions, Omit<TaskScanOptions, "st
   /**
    * Only tasks in these states; default: that of `stage`, or else `blocked` and `waiting`. Without a `stage`, `waiting`
    * includes a running workflow that only waits for one child or for the backoff of a step, or whose child is selected.
+   *
+   * An ancestor of a selected task is included if it has an open `call` or `settled()`. That call need not be to the
+   * selected child, and it does not matter whether the parent would catch the child's error. A call that has lost a
+   * race is not open until the handler awaits it again. One inside an async function or a `Promise.all` stays open.
    */
   readonly state?: Exclude<TaskState, "done" | "cancelled"> | readonly Exclude<TaskState, "done" | "cancelled">[];
   /** Also cancels the selected failed tasks in which steps followed the failure, as in `TaskHandle.cancel`. Default: false. */

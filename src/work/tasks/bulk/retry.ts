@@ -24,6 +24,8 @@ export interface RetryFailedOptions extends FailedTasksOptions, Pick<TaskRetryOp
   /**
    * Also retries the children that are otherwise skipped: those of a cancelled parent, and those of `call` whose parent
    * has moved on or expired. Their parents do not get the new results. Default: false.
+   *
+   * A child's own `retry()` is never skipped, and neither is a child whose cleanup has failed.
    */
   readonly includeAbandoned?: boolean;
 }

@@ -35,6 +35,8 @@ export interface RescheduleOptions extends CallOptions {
   /**
    * Applies the time also to the steps that wait for their next attempt. They keep their idempotency keys and attempt
    * counts. Sleeps and timeouts do not change. Default false.
+   *
+   * With more than 64 such steps, a call that fails or returns false may have moved some, and can be repeated.
    */
   readonly steps?: boolean;
 }

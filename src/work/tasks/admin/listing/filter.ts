@@ -63,9 +63,23 @@ export interface TaskScanProgress {
   readonly matched: number;
 }
 
-/** The options of every call that scans tasks. */
+/**
+ * The options of every call that scans tasks.
+ *
+ * A filter by submission time costs one request for each unfinished task, and `step` about two, or more for a long
+ * history.
+ *
+ * `list()` and `page()` ignore a field that is `undefined` or `null`, except `labels`, `key` and `prefix`, which may
+ * stand for a tenant.
+ *
+ * A task whose key or time was not retained matches no condition on it.
+ */
 export interface TaskScanOptions extends TaskFilter {
-  /** Called after each batch of tasks. An error that it throws ends the call. */
+  /**
+   * Called after each batch of tasks. An error that it throws ends the call.
+   *
+   * It receives the running totals, in which a task can be examined twice.
+   */
   readonly onProgress?: (progress: TaskScanProgress) => void;
 }
 

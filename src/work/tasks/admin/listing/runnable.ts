@@ -21,9 +21,18 @@ import { oldestReadyTime, readyTimeOf } from "./oldest-ready.ts";
 export interface RunnableTasks {
   /** How many could start now within `perType` and their keys' pauses, concurrency and rates. */
   readonly count: number;
-  /** How long the oldest has waited, or null if there is none. */
+  /**
+   * How long the oldest has waited, or null if there is none.
+   *
+   * It is the wait in the current stage, which can include a pause that has ended. While a worker runs, a backlog that
+   * exceeds its key's limits does not add to it.
+   */
   readonly oldestMs: number | null;
-  /** False if there were too many keys to examine, or their limits are unknown. The numbers are then usually too low. */
+  /**
+   * False if there were too many keys to examine, or their limits are unknown. The numbers are then usually too low.
+   *
+   * The limits are unknown until a worker has stored its settings.
+   */
   readonly isExact: boolean;
 }
 

@@ -60,7 +60,11 @@ export interface TaskTimeline {
    * retry. Results over 4 KiB are omitted. The steps are kept for `keepMs`.
    */
   readonly steps?: readonly TaskStep[];
-  /** The messages that the task has not received, oldest first. */
+  /**
+   * The messages that the task has not received, oldest first.
+   *
+   * Of the messages that arrive while a task is finishing, it may list only 1,000, or 256 KiB of names and IDs.
+   */
   readonly pendingMessages?: readonly PendingMessage[];
   /** The task's rewinds, oldest first. */
   readonly rewinds?: readonly TaskRewind[];

@@ -26,6 +26,9 @@ export interface RewindChoices {
   /**
    * `"keep"` gives each repeated `receive` its message again. `"discard"` deletes those messages and the unreceived ones,
    * so that the task waits for new ones.
+   *
+   * A request that already has a reply keeps it, even if the handler gets it again. A message that arrives during the
+   * call may count as sent after the rewind, and then stays.
    */
   readonly messages: "keep" | "discard";
   /**
@@ -33,6 +36,8 @@ export interface RewindChoices {
    *
    * In a race, a kept message that had arrived in time wins again, even if the sleep is overdue by now. The sleep waits
    * up to a minute for the repeated steps of the message's branch, but not for a child or another wait.
+   *
+   * With `"keep"`, a repeated step or child in that race has only the time that the sleep has left.
    */
   readonly sleeps?: "restart" | "keep";
   /** Further rewinds of this task with the same ID change nothing; default: a generated ID. */

@@ -45,7 +45,13 @@ import { stepSelector } from "./step-selector.ts";
 
 /** Options of `TaskHandle.rewind`. Unknown options are rejected. */
 export interface TaskRewindOptions extends RewindChoices, CallOptions {
-  /** Also rewinds a task that has failed, which reopens it as `retry()` does; default false. */
+  /**
+   * Also rewinds a task that has failed, which reopens it as `retry()` does; default false.
+   *
+   * The step or child whose error failed the task runs again, even in a branch that is not rewound. There it keeps its
+   * key. `steps` lists it. If such a child cannot be replaced, the call throws `FAILED_PRECONDITION`. `deadlineMs`
+   * starts again, and a full queue gives `QUEUE_FULL`.
+   */
   readonly includeFailed?: boolean;
   /** Returns what the call would do, and writes nothing. */
   readonly dryRun?: boolean;
@@ -55,7 +61,12 @@ export interface TaskRewindOptions extends RewindChoices, CallOptions {
 
 /** The result of `TaskHandle.rewind`. Its lists are empty unless the outcome is `rewound`. */
 export interface TaskRewindResult extends DryRun {
-  /** `duplicate` means that the task has had a rewind with this `id`. A task that is `finished` or `cancelling` is unchanged. */
+  /**
+   * `duplicate` means that the task has had a rewind with this `id`. A task that is `finished` or `cancelling` is
+   * unchanged.
+   *
+   * `finished` includes a failed task without `includeFailed`, and one whose result an SQL transaction has committed.
+   */
   readonly outcome: "rewound" | "duplicate" | "finished" | "cancelling";
 }
 

@@ -10,6 +10,8 @@ export interface TaskDebounceOptions extends DebounceOptions {
   /**
    * Appends the input, an array, to that of the pending task instead of replacing it. Items that would exceed `maxItems`
    * (up to 1,000) or 32 KiB start another task, as do those with another `key` or other labels.
+   *
+   * One submission that exceeds those limits gets its own task.
    */
   readonly collect?: { readonly maxItems: number };
 }

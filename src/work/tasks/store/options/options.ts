@@ -143,9 +143,18 @@ export interface TaskOptions<
   /**
    * Submits one task of another type for each final failure, or each cancellation, by any client. Its input is an
    * `EndedTask`, and it has the ended task's labels. Set it in the workers, which submit those tasks.
+   *
+   * If a process without the option ends a task, the other workers find that about 10 seconds later, and warn with
+   * `QUORATE_WHEN_ENDED`. They miss a task that was retried or removed by then. Once no worker has had the option for
+   * 10 to 20 minutes, the others drop the followers that are not submitted yet, with the same warning.
    */
   readonly whenEnded?: WhenEnded;
-  /** Options for all steps of the type, such as their retries and their timeout; default: the task's retries. */
+  /**
+   * Options for all steps of the type, such as their retries and their timeout; default: the task's retries.
+   *
+   * A step that is between its attempts during a deploy keeps its key, count and due time. The new worker's options
+   * decide whether another failure is retried.
+   */
   readonly steps?: TaskStepDefaults;
   /** Timeout of each attempt, in ms; default: none. It covers all consecutive steps, whereas `steps.timeoutMs` limits each. */
   readonly runMs?: number;
@@ -160,6 +169,20 @@ export interface TaskOptions<
    *
    * Give an object, such as `{ CardDeclined, OpenAIRateLimit: OpenAI.RateLimitError }`. Its keys are stored, so they must
    * stay the same across deploys. The classes of a list are matched by their own names, which a minifier changes.
+   *
+   * A stored error has the keys of its class and its ancestors, and its copy gets the most derived class that the
+   * reading worker lists, or else none of yours. The first four keys of a class are stored, and all are read. A child's
+   * worker stores the key of the parent's type if its client has defined that type, and otherwise the child's own. An
+   * error that was stored without a key is matched by its class's own name, or else by a key equal to that name.
+   *
+   * With a list, `QUORATE_AMBIGUOUS_ERROR_CLASS` reports only names of up to two characters, and classes that cannot be
+   * told apart.
+   *
+   * A copy has up to 64 KiB. For the error of a child after a parent's first 64, and for a step's once the task's steps
+   * have 2 MiB, it has 4 KiB of plain data and about 8 KiB of other parts.
+   *
+   * Changing from a list to the object is safe while workflows wait, but does not repair an error that is stored under
+   * a minified name.
    */
   readonly errors?: ListedErrors;
   /** Timeout for an attempt's first heartbeat, checkpoint or progress report, in ms; default: `heartbeatMs`. */
@@ -189,6 +212,10 @@ export interface TaskOptions<
   /**
    * Makes workers delete all but the latest finished tasks before `keepMs` ends, which frees their IDs. A task stays for
    * at least a minute, while an unfinished task depends on it, and while its parent is unfinished or failed.
+   *
+   * A waiting `result()` that lags by more than that minute reads the store's history, or gets `TASK_UNKNOWN` if that
+   * is gone. A dependant that has failed, or was submitted after the task became deletable, does not protect it. Of a
+   * group, the parent protects only the failed members.
    */
   readonly keepLatest?: KeepLatest;
   /** Queue length at which `submit` waits or fails with `QUEUE_FULL`; default: no limit. */
@@ -228,6 +255,10 @@ export interface ValidatedTaskOptions<In = unknown, Parsed = In, Messages extend
    * Validates the input in `submit` and again in the worker. The handler receives the schema's output, which stays the
    * same from the first step on. With a codec, it
    * validates the decoded input. Unlike a codec's schema, it also types the input.
+   *
+   * A replay also validates the input again, and takes new fields and changed types from that result, unless they would
+   * change the task's path. An output with an instance of your own class, or a `Map`, `Set`, `URL` or `Buffer`,
+   * requires the input to pass validation in every replay.
    */
   readonly schema: StandardSchema<In, Parsed>;
 }

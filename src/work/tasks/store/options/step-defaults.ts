@@ -35,6 +35,9 @@ export interface TaskStepDefaults {
    * - `unavailable()` in a step rejects the handler's pending calls, so `catch` and `finally` run although the task
    *   continues later.
    * - A backoff beyond `localBackoffMs` frees the `perKey` slot, so the key's next task can overtake this one.
+   *
+   * Even with true, retries bypass rates and pauses after the task's `tx.complete()`, and while `retry()` restores the
+   * order of steps that share a name.
    */
   readonly retryWithinLimits?: boolean;
 }
