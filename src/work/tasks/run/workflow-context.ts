@@ -73,6 +73,9 @@ export interface RunningStep {
   /**
    * Appends text to a stream: the first part at once, and then the parts of each 100 ms as one entry. Returns the whole
    * text once it is stored. If `parts` throws, it stores the text so far, and rejects with that error.
+   *
+   * It splits long text, but never a surrogate pair. If the step's signal is aborted, it drops the text that it has not
+   * yet appended.
    * @throws the reason of `signal`, even if `parts` then ends without an error
    * @throws QuorateError `INVALID_ARGUMENT` if a part is not a string, or the task's streams are full
    */
@@ -111,6 +114,8 @@ export interface TaskGroup<In, Out = unknown> {
   /**
    * Submits each item that `read` returns exactly once, and returns their number. It is one step, and `read` is its
    * function. `read` returns up to 10,000 items and 14 MiB. If one is invalid, none is submitted.
+   *
+   * Calls of `add` in different groups may have the same name.
    * @throws what `read` throws; QuorateError `INVALID_ARGUMENT` for an invalid item; `FAILED_PRECONDITION` after `cancel`
    */
   add(
@@ -122,6 +127,10 @@ export interface TaskGroup<In, Out = unknown> {
   /**
    * Waits until no member is unfinished, without occupying the worker, and returns the counts of all members so far.
    * It does not throw if some have failed. Await each `add` first. More can be added afterwards.
+   *
+   * In a race, a group that has settled in time wins. If no worker of the parent saw when it settled, a message that
+   * may have come first wins. Against a sleep or timeout that is over, the parent reads the members' keys to find when
+   * the last one finished. Members that have expired or were deleted do not count then.
    */
   settled(this: void): Promise<GroupCounts>;
   /**
@@ -176,6 +185,8 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
    * rejects if its function throws. After any other end, they all reject.
    *
    * Exceeding a limit fails the task, whatever the handler catches.
+   *
+   * A `catch` callback that runs after the handler has returned can start no step.
    * @throws what `run` throws; QuorateError `INVALID_ARGUMENT` inside another step
    */
   step<T>(
@@ -222,6 +233,9 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
    * Submits a child task exactly once and waits for its result, without occupying the worker. The child's `keepMs`
    * matters only if it finishes while this task is `failed`. This task fails if the child's result would exceed its
    * limit on results.
+   *
+   * The child starts eagerly on a free worker of this client if it is the parent's only open call, and the parent is
+   * under no concurrency or rate limit, and not in its last attempt.
    * @throws QuorateError `TASK_FAILED`, `TASK_CANCELLED`; `TASK_UNKNOWN` if the child was purged
    */
   call<In, Out>(
@@ -235,6 +249,8 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
    * Waits for the first of several steps, waits or races, and returns its value or throws its error. Unless it is awaited
    * again, a loser takes no message, is not retried, and does not run again after a crash. A losing step or child is
    * not aborted.
+   *
+   * A waiting message wins against a sleep or timeout that is over when it begins.
    * @throws QuorateError `INVALID_ARGUMENT` for any other promise, such as that of an async function
    */
   race<const Members extends readonly Promise<unknown>[]>(
@@ -257,6 +273,11 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
   /**
    * Returns the task's group of this name, for a job with any number of tasks of one type. The members inherit the task's
    * labels, and are cancelled with it. The group outlasts `continueWith`. A task has up to 100 groups.
+   *
+   * A done member that has returned a value is kept while its parent is unfinished or failed, for up to about 14 days.
+   * A parent that succeeds first gives its done members the usual day, with one more write for each. Listings then sort
+   * them by that time. Those of a cancelled parent, and those that finish later, stay until they are a day old and a
+   * worker of their type runs.
    * @param name up to 64 bytes
    */
   group<In, Out = unknown>(this: void, name: string, type: ChildTaskType<In, Out>): TaskGroup<In, Out>;
@@ -269,6 +290,12 @@ export interface RunningTask<State = unknown, Messages extends TaskMessages = Ta
    * cleanup then does not run if that step has succeeded, and otherwise uses its `key`.
    *
    * `run` has the `AsyncLocalStorage` context of this call. A transaction that ends before the cleanup must not enclose it.
+   *
+   * Each step in `catch` that shares a function stands for one cleanup: the latest that has none yet. A step that
+   * succeeds uses up its cleanup, so a
+   * loop must register it in each round. If a later step or child has the name of one before that step, the
+   * cancellation warns with `QUORATE_CLEANUP_SKIPPED` and the task's ID. A `publish` or `append` does not count, and a
+   * later cleanup of the same name prevents the warning.
    */
   onCancel(this: void, name: string, run: (step: RunningStep) => unknown, options?: TaskStepOptions): void;
   /**

@@ -34,6 +34,8 @@ export interface TaskCancelOptions extends CallOptions {
    * without success, for example at its deadline, at any depth. Repeat it if it fails.
    * With true, it does so even if the task has succeeded, or has failed and refuses, and also cancels what the finished members
    * of its groups have left. With false, it cancels only the children of the current run.
+   *
+   * With true, each retained member that has had a child takes about ten requests, so give the call enough time.
    */
   readonly allDescendants?: boolean;
   /**
