@@ -38,7 +38,6 @@ const INTERNAL_TYPES = [
   "ExactlyOnceWriter",
   "OperationContext",
   "TaskContext",
-  "TaskAccessors",
   "AsJson",
   "RelayedOptions",
   "DirectOptions",
