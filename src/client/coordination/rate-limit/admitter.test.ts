@@ -63,6 +63,36 @@ for (const [title, limitOf, cost] of [
   });
 }
 
+for (const [title, fastClients, callers, maxWorkMs] of [
+  ["seven clients that work between calls", 7, 2, 20],
+  ["one client that calls without a break", 1, 1, 0],
+] as const) {
+  test(`a client with twice the latency is admitted to a saturated limiter beside ${title}`, async () => {
+    const world = new Limiters();
+    const [limit, seconds] = [10, 40];
+    const shares = Array.from({ length: 1 + fastClients }, async (_, at) => {
+      const { limiter, store } = world.limiterClient({ limit, windowMs: 1_000 });
+      store.faults.latencyMs = () => (at === 0 ? 2 : 1) * (0.45 + (store.random.uint32() % 10) / 100);
+      let share = 0;
+      const call = async (): Promise<void> => {
+        for (await limiter.acquire(); world.timeline.now < seconds * 1_000; await limiter.acquire()) {
+          share++;
+          const workMs = maxWorkMs && store.random.uint32() % maxWorkMs;
+          if (workMs > 0) await new Promise<void>((resolve) => store.clock.after(workMs, resolve));
+        }
+      };
+      await Promise.all(Array.from({ length: callers }, call));
+      return share;
+    });
+    const counts = await world.runUntil(Promise.all(shares));
+    assert.ok(Math.min(...counts) >= 10, `${counts.join(", ")} admissions`);
+    assert.equal(
+      counts.reduce((sum, count) => sum + count),
+      limit * seconds,
+    );
+  });
+}
+
 test("busy clients with unrelated costs all make progress", async () => {
   const world = new Limiters();
   let [left, total] = [300, 0];

@@ -11,6 +11,8 @@ const MAX_STEPS = 16;
 const ADMISSIONS_PER_READ = 8;
 /** The part of `#spread` that remains after each admission. */
 const DECAY = 7 / 8;
+/** A client that has had no admission in this many windows keeps its `#spread` in the next. */
+const STARVED_WINDOWS = 5;
 
 export class WindowMemory {
   readonly #windowMs: number;
@@ -21,6 +23,7 @@ export class WindowMemory {
   /** The most that other clients have recently added between two of this client's requests. */
   #spread = 0;
   #recalls = 0;
+  #windowsSinceCount = 0;
 
   constructor(windowMs: number) {
     this.#windowMs = windowMs;
@@ -48,7 +51,7 @@ export class WindowMemory {
     this.#window = window;
     if (window === null) return;
     if (before?.lease === window.lease) this.#spread = Math.max(this.#spread, window.count - before.count);
-    else [this.#endsBy, this.#unit] = [now + this.#windowMs, 0];
+    else this.#beginWindow(now);
     this.#unit = greatestCommonDivisor(this.#unit, window.count);
   }
 
@@ -58,6 +61,13 @@ export class WindowMemory {
     this.saw(window, now);
     this.#window = { lease: window.lease, count: window.count + cost };
     this.#unit = greatestCommonDivisor(this.#unit, cost);
+    this.#windowsSinceCount = 0;
+  }
+
+  #beginWindow(now: number): void {
+    [this.#endsBy, this.#unit] = [now + this.#windowMs, 0];
+    // Waiting clients wake together. With one comparison each, most conflict and back off, and a slower one can count.
+    if (this.#windowsSinceCount++ < STARVED_WINDOWS) this.#spread = 0;
   }
 }
 
