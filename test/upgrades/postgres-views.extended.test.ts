@@ -67,6 +67,11 @@ test("the view of tasks agrees with status()", { skip: missing(POSTGRES) }, asyn
           assert.equal(row.input, "5");
           row.input = 5n;
         }
+        if (row.type === "embedded-reactions-digest") {
+          // The collected items are bigints.
+          assert.deepEqual(row.input, ["1", "2"]);
+          row.input = [1n, 2n];
+        }
         await assertAgrees(q, { ...row, error });
       }
     });
