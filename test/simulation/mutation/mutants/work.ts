@@ -176,8 +176,9 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: settler,
-        text: "      return this.finish(task, record, { effects });",
-        replacement: "      return task.delivery.write(effects.operations).then(() => this.finish(task, record));",
+        text: "      return this.finish(task, record, options);",
+        replacement:
+          "      return task.delivery.write(options.effects.operations).then(() => this.finish(task, record));",
       },
     ],
   },
@@ -320,8 +321,8 @@ export const work: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/submit/unique.ts",
-        text: "write([isMarkerUnchanged, ",
-        replacement: "write([",
+        text: "write(order, [isMarkerUnchanged, ",
+        replacement: "write(order, [",
       },
     ],
   },
