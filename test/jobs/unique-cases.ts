@@ -47,7 +47,7 @@ export const ENDINGS = {
   },
 } as const;
 
-/** Submits a task, lets the client `ender` end it, and checks that its key is free. Returns how many markers it left. */
+/** Submits a task, lets the client `ender` end it, and checks that its key is free. Returns the entries that it left. */
 export async function checkEnding({ q, sleep }: TestClient, ender, options, ending) {
   const { state, handler, define = {}, submit, end, input = 1 } = ending;
   const [type, other] = [q.tasks.type("t", define), ender.tasks.type("t", define)];
@@ -66,7 +66,8 @@ export async function checkEnding({ q, sleep }: TestClient, ender, options, endi
     ),
     state,
   );
-  const left = await markers(q);
+  const entries = await Array.fromAsync(q.kv.range({ prefix: "task/t//unique/" }));
+  const left = entries.map(({ key, lease }) => ({ kind: key.split("/")[4], expires: lease !== undefined }));
   assert.equal((await type.submit(2, options)).duplicate, false);
   return left;
 }

@@ -15,7 +15,9 @@ for (const [name, ending] of Object.entries(ENDINGS)) {
   ] as const) {
     scenario(`${label}: ${name} frees the key`, async (client, world) => {
       const whole = { ...ending, define: { ...ending.define, ...define } };
-      assert.equal(await checkEnding(client, addClient(world).q, options, whole), 0);
+      // A failed task keeps only the permit for its retry.
+      const left = options === FINISHED && ending.state === "failed" ? [{ kind: "retry", expires: true }] : [];
+      assert.deepEqual(await checkEnding(client, addClient(world).q, options, whole), left);
     });
   }
 }
