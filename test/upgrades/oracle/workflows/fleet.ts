@@ -15,6 +15,12 @@ type Latencies = Readonly<Record<"operatorMs" | "workerMs", number>>;
 
 const ignore = (): void => {};
 
+/** The library keeps the logger of a client that was killed instead of closed, so it must not refer to the fleet. */
+function loggerInto(warnings: string[]) {
+  const warn = (...entry: unknown[]) => void warnings.push(JSON.stringify(entry));
+  return { debug: ignore, info: ignore, warn, error: ignore };
+}
+
 export class Fleet {
   readonly operator: Quorate;
   /** The inputs of the followers that have run. */
@@ -91,8 +97,7 @@ export class Fleet {
     store.txn = (request, options) =>
       isReadOnly(request) ? counted(txn(request, options), keysIn) : txn(request, options);
     this.#version.configure?.(store);
-    const warn = (...entry: unknown[]) => void this.#shared.journal.warnings.push(JSON.stringify(entry));
-    return new this.#version.core.Quorate(store, { logger: { debug: ignore, info: ignore, warn, error: ignore } });
+    return new this.#version.core.Quorate(store, { logger: loggerInto(this.#shared.journal.warnings) });
   }
 
   #startWorkers(kinds: readonly TypeName[]): void {
