@@ -22,7 +22,7 @@ export interface Remark {
 export interface Finding extends Remark {
   /** Set if the state also occurs in normal operation, and its age is not stored: how long it must be observed. */
   readonly graceMs?: number;
-  /** Tells the problems of one subject apart. When it changes, the incident continues, and is first seen anew. */
+  /** Identifies the problem within its subject. A change resets the "first seen" time of the incident, but does not end it. */
   readonly variant?: string;
   /** A busy system always has such findings, so the page does not mention one during `graceMs`. */
   readonly isRoutine?: boolean;
