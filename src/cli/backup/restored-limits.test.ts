@@ -1,8 +1,9 @@
-/** A restore separates the revisions of slots and tickets from those of their messages. */
+/** A restore may separate the revisions of slots and tickets from those of their messages, or make them equal. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Quorate } from "../../api/quorate.ts";
 import { MemoryWorld } from "../../client/connection/testing/memory-world.ts";
+import { snooze } from "../../client/context/snooze.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
 import { restore } from "./restore.ts";
 
@@ -30,5 +31,32 @@ for (const more of [{}, { fair: true }, { rate: { limit: 1, windowMs: 5_000 } }]
         runs.filter((n) => n % 8 === key),
         [key, key + 8, key + 16],
       );
+  });
+}
+
+const HOUR_MS = 3_600_000;
+const WAITS = {
+  "a retry": () => Promise.reject(new Error("down")),
+  "the end of a snooze": () => Promise.reject(snooze(HOUR_MS)),
+};
+
+for (const [title, wait] of Object.entries(WAITS)) {
+  test(`a restored task that waits for ${title} keeps its slot when it is rescheduled`, async () => {
+    const options = { perKey: { concurrency: 1, holdWhileWaiting: true }, retry: () => HOUR_MS };
+    const [source, target] = [new MemoryWorld(), new MemoryWorld()];
+    const [from, to] = [source.client().store, target.client().store];
+    const waiting = new Quorate(from).tasks.define("job", wait, options);
+    await source.runUntil(waiting.submitAll(["holder", "next"].map((id) => ({ input: id, id, key: "k" }))));
+    waiting.start().on("failed", () => undefined);
+    await source.advance(5_000);
+    const { kvs } = await source.runUntil(from.range(rangeRequest("task/", { rangeEnd: "task0" })));
+    await target.runUntil(restore(to, kvs, { overwrite: false, leases: new Map() }));
+
+    const runs: unknown[] = [];
+    const type = new Quorate(to).tasks.define("job", (input) => void runs.push(input), options);
+    await target.runUntil(type.handle("holder").reschedule({ delayMs: 10_000 }));
+    type.start();
+    await target.advance(60_000);
+    assert.deepEqual(runs, ["holder", "next"]);
   });
 }

@@ -459,7 +459,7 @@ class OpenTask {
     const withSlot = nextTarget(space, { ...next, key: undefined }, now);
     if (position === "queue" && withSlot.messageKey === message.key) return { success: [this.#put(next)] };
     // A task that waits for a retry keeps its slot. One that was only admitted passes its key's limits again.
-    const keepsSlot = slot !== undefined && (slot.version > 1 || !isOnlyAdmitted(slot, message));
+    const keepsSlot = slot !== undefined && (position !== "queue" || !isOnlyAdmitted(slot, message));
     const target = keepsSlot ? withSlot : nextTarget(space, next, now);
     if (target.messageKey === message.key) {
       if (fields.priority === undefined) return { success: [this.#put(next)] };

@@ -242,9 +242,12 @@ export function decodeSlot({ value }: KeyValue): MessageLocation | null {
   return messageId === undefined ? null : { partition: Number(partition), priority: Number(priority), messageId };
 }
 
-/** Whether nothing has happened to a task since its admission, which writes its slot and its message together. */
+/**
+ * Whether nothing has happened to a queued task since its admission, which writes its slot and its message together.
+ * A restore may do that too, but a slot that has been kept or used no longer locates its task.
+ */
 export function isOnlyAdmitted(slot: KeyValue, message: Pick<KeyValue, "createRevision">): boolean {
-  return slot.modRevision === message.createRevision;
+  return slot.modRevision === message.createRevision && decodeSlot(slot) !== null;
 }
 
 export function encodeStartTime(fence: bigint, at: number): ByteString {
