@@ -83,7 +83,10 @@ for (const [title, { first = never, later, options, isBatch, act, expected }] of
     if (act !== undefined) await run(act({ ...client, worker, handle }));
     other.work(handler);
     await world.advance(10_000);
-    assert.equal([(await run(handle.status())).stage, ...runs].join(" "), expected);
+    const { stage, errors } = await run(handle.status({ details: true }));
+    assert.equal([stage, ...runs].join(" "), expected);
+    // A failure yields to a cancellation request, so only its error would show it.
+    if (stage === "cancelled") assert.deepEqual(errors, []);
     assert.equal(worker.counts.retried > 0, ["throw", "abort", "abort batch"].includes(title));
   });
 }
