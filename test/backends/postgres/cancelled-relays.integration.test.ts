@@ -112,6 +112,20 @@ describe("bulk operations and the relays of tx.submit", { skip: missing(POSTGRES
       assert.deepEqual(await survivors(q, type), ["later", "other"]);
     });
 
+    test(`${name} leaves a newer plain replacement, which the selected relay would not replace`, async (t) => {
+      const { q, transact } = await open(t);
+      const type = q.tasks.type("reminder");
+      const optionsOf = (booking, id) => ({ ...LATER, unique: { ...replacing, key: booking }, id });
+      const book = (booking, id) => transact((tx) => tx.submit(type, id, optionsOf(booking, id)));
+      for (const booking of ["a", "b"]) {
+        await book(booking, `selected-${booking}`);
+        await type.submit(`newer-${booking}`, optionsOf(booking, `newer-${booking}`));
+      }
+      await book("b", "selected-newest");
+      assert.equal(await operate(q, { prefix: "selected" }), 3);
+      assert.deepEqual(await survivors(q, type), ["newer-a"]);
+    });
+
     for (const moment of ["before", "after"]) {
       test(`${name} takes a task once, just ${moment} a running relay submits it`, async (t) => {
         const { q, transact } = await open(t);

@@ -25,6 +25,7 @@ import { isOpenAt, isRecordOf } from "../format/task/format.ts";
 import { encodeLimitKey } from "../format/task/keys.ts";
 import type { OpenRecord } from "../format/task/record.ts";
 import {
+  encodedRelayKey,
   isReceipt,
   isSubmittingType,
   type RelayedSubmission,
@@ -39,6 +40,7 @@ import { changeTasks, commit, TASKS_PER_CHANGE, type TaskChange } from "../store
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { uniqueLookups } from "../store/unique-lookups.ts";
 import type { RelayInput } from "../submit/relay.ts";
+import { isReplacedByMark } from "../submit/relay-order.ts";
 import type { BulkTotals, Selection } from "./selection.ts";
 
 interface PendingRelay {
@@ -164,11 +166,13 @@ async function cancelReplaced(relays: TaskTypeContext, relay: PendingRelay, with
   const markerKey = keys.uniqueMarker(name);
   const found = await (state.uniqueLookups ??= uniqueLookups(target)).read({ markerKey, id: undefined }, ctx);
   const holder = decodeMarker(found.get(markerKey));
-  // If the relay has run meanwhile, the holder is its own task or a later one.
+  // If the relay has run meanwhile, or a plain replacement has passed it, the holder is its own task or a later one.
   const [recordKey, receiptKey] = [relays.keys.record(relay.id), relays.keys.checkpoint(relay.id)];
-  const own = await readKeys(store, [recordKey, receiptKey], ctx);
-  if (!isRecordOf(own.get(recordKey)?.value ?? "", relay.record.messageId) || isReceipt(own.get(receiptKey)?.value))
-    return;
+  const markKey = relays.keys.relayMark(encodedRelayKey({ unique }));
+  const own = await readKeys(store, [recordKey, receiptKey, markKey], ctx);
+  const record = own.get(recordKey);
+  if (record === undefined || !isRecordOf(record.value, relay.record.messageId)) return;
+  if (isReceipt(own.get(receiptKey)?.value) || isReplacedByMark(record, own.get(markKey))) return;
   if (holder !== null && holdsKey(target, holder, found))
     await cancelTasks(target, [holder.id], ({ recordKv }) => isRecordOf(recordKv.value, holder.messageId), ctx);
   const hasNotRun = [

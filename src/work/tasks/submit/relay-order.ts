@@ -49,6 +49,12 @@ export function readRelayOrder(submission: Submission): RelayOrder | Promise<Rel
   return mayPassRelays ? orderOfReplacement(submission) : NO_RELAYS;
 }
 
+/** Whether a plain replacement has made the relay with this record a duplicate. */
+export function isReplacedByMark(record: KeyValue, mark: KeyValue | undefined): boolean {
+  const decoded = decodeMark(mark);
+  return mark !== undefined && decoded !== null && record.createRevision < (decoded.replacedAt ?? mark.modRevision);
+}
+
 /** Call it after `LEASE_NOT_FOUND`. */
 export function retireMarkLease({ typeContext }: Pick<Submission, "typeContext">): void {
   leasesOf(typeContext).retire();
