@@ -165,6 +165,20 @@ describe("bulk operations and the relays of tx.submit", { skip: missing(POSTGRES
     await assert.rejects(monday.retry(), /has replaced it/);
   });
 
+  test("a replacing relay that is cancelled also ends the children of the holder's earlier runs", async (t) => {
+    const { q, transact } = await open(t);
+    const [type, child] = [q.tasks.type("reminder"), q.tasks.type("child")];
+    const worker = type.work((input, task) =>
+      input === "rest" ? task.receive("never") : task.spawn("child", child, null).then(() => task.continueWith("rest")),
+    );
+    const holder = await type.submit("first", { unique: replacing });
+    await until("the second run waits", async () => (await holder.status()).stage === "suspended");
+    await worker.drain();
+    await transact((tx) => tx.submit(type, "next", { unique: replacing, id: "next" }));
+    assert.equal(await type.cancelAll({ prefix: "next" }), 1);
+    assert.deepEqual([(await holder.status()).state, await child.count({ state: "cancelled" })], ["cancelled", 1]);
+  });
+
   test("a purge ends an earlier relay that waits for capacity in its key's slot", async (t) => {
     const { q, transact } = await open(t);
     const type = q.tasks.type("reminder", { maxLength: 1 });

@@ -20,6 +20,7 @@ import { isUnfinished, isWithin, type Search, STATES } from "../admin/listing/fi
 import { scanTasks } from "../admin/listing/list.ts";
 import { scanRange } from "../admin/listing/record-scan.ts";
 import { indexSource, taskOfMessage } from "../admin/listing/sources.ts";
+import { cancelPermitted, readMarkers } from "../admin/repair/cancel-descendants.ts";
 import { STATE_OF, type StoredTask, type TaskStage } from "../format/stage.ts";
 import { isOpenAt, isRecordOf } from "../format/task/format.ts";
 import { encodeLimitKey } from "../format/task/keys.ts";
@@ -32,7 +33,7 @@ import {
   recipientTypeOf,
   submittingTypeOf,
 } from "../format/task/sending-task.ts";
-import { decodeMarker, holdsKey, revokePermits } from "../format/unique-marker.ts";
+import { decodeMarker, holdsKey, revokePermits, type UniqueMarker } from "../format/unique-marker.ts";
 import { readRecords } from "../store/dependencies.ts";
 import { readOpenHistory } from "../store/history.ts";
 import type { SubmitOptions } from "../store/options/options.ts";
@@ -173,13 +174,23 @@ async function cancelReplaced(relays: TaskTypeContext, relay: PendingRelay, with
   const record = own.get(recordKey);
   if (record === undefined || !isRecordOf(record.value, relay.record.messageId)) return;
   if (isReceipt(own.get(receiptKey)?.value) || isReplacedByMark(record, own.get(markKey))) return;
-  if (holder !== null && holdsKey(target, holder, found))
-    await cancelTasks(target, [holder.id], ({ recordKv }) => isRecordOf(recordKv.value, holder.messageId), ctx);
+  if (holder !== null && holdsKey(target, holder, found)) await cancelHolder(target, holder, ctx);
   const hasNotRun = [
     isOpenAt(recordKey),
     comparison(receiptKey, { modRevision: own.get(receiptKey)?.modRevision ?? 0 }),
   ];
   await commit(target, [revokePermits(keys, name, hasNotRun)], ctx);
+}
+
+/** Like a replacement, it also cancels the descendants that this client may write, and ignores the others. */
+async function cancelHolder(
+  target: TaskTypeContext,
+  { id, messageId }: UniqueMarker,
+  ctx: OperationContext,
+): Promise<void> {
+  const before = await readMarkers(target, [id], ctx);
+  const { changed } = await cancelTasks(target, [id], ({ recordKv }) => isRecordOf(recordKv.value, messageId), ctx);
+  if (changed > 0 && before.size > 0) await cancelPermitted(target, [id], before, ctx, false);
 }
 
 /** Yields the IDs of the relays before this one in its key's backlog, and then of the one that has the key's slot. */
