@@ -1,7 +1,7 @@
 // Sends orders to the owners of their partitions (processes/partition-owner.ts), while one joins and another is killed.
 import type { ChildProcess } from "node:child_process";
 import { setTimeout as sleep } from "node:timers/promises";
-import { connect } from "quorate";
+import { connect, QuorateError } from "quorate";
 import { checkEqual } from "./support/check.ts";
 import { startStore } from "./support/cluster.ts";
 import { Demo, kill } from "./support/demo.ts";
@@ -64,7 +64,10 @@ const [a] = await Promise.all([start("a"), start("b"), start("c")]);
 console.log("started a, b and c, and a client that keeps placing orders");
 const atFirst = await showShares("a", "b", "c");
 const stop = new AbortController();
-const traffic = placeOrders(stop.signal);
+const traffic = placeOrders(stop.signal).catch((error: unknown) => {
+  // A failed check closes the client, and is the error to show.
+  if (!(error instanceof QuorateError && error.code === "CLOSED")) throw error;
+});
 await awaitOrdersEverywhere();
 
 await start("d");

@@ -68,8 +68,8 @@ export const FAULTS: readonly Fault[] = [
       },
       {
         file: "src/client/session/fenced-write.ts",
-        text: "{ compare, success,",
-        replacement: "{ compare: [], success,",
+        text: "[...fences, ...request.compare]",
+        replacement: "request.compare",
       },
     ],
     error: /^the fenced key: got 'paid by one'/,
