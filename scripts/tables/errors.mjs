@@ -5,9 +5,6 @@ import { etcdErrors } from "../../src/shared/wire/etcd-errors.ts";
 import { code, table } from "./markdown.mjs";
 import { describedCodes, filesOf, read } from "./sources.mjs";
 
-/** Codes that are never thrown, but stay listed because existing applications may compare against them. */
-const RETIRED = [{ code: "SAGA_OUTPUT", status: "INVALID_ARGUMENT", retryable: false }];
-
 const toUpperSnakeCase = (name) => name.replace(/[A-Z]/g, (letter) => `_${letter}`).toUpperCase();
 
 const statusNames = new Map(Object.entries(GrpcStatus).map(([name, status]) => [status, toUpperSnakeCase(name)]));
@@ -49,7 +46,7 @@ function allUses() {
       .filter((status) => status !== GrpcStatus.ok)
       .map((status) => remoteError(status, "a text that is none of etcd's")),
   ].map(({ code, status, retryable }) => ({ code, status: statusNames.get(status), retryable }));
-  return [...files.flatMap(usesIn), ...ofServers, ...RETIRED];
+  return [...files.flatMap(usesIn), ...ofServers];
 }
 
 function rowOf({ code: name, text }, uses) {
