@@ -82,9 +82,9 @@ export class Fleet extends MemoryWorld {
   }
 
   /** Returns the cost of each task of a flow, beyond that of the idle fleet, and the idle requests per second. */
-  async costPerTask(count, perSecond, submit?) {
+  async costPerTask(count, perSecond, submit?, idleMs = 4_000) {
     await this.advance(2_500);
-    const idle = await this.#measure(() => this.advance(4_000));
+    const idle = await this.#measure(() => this.advance(idleMs));
     const busy = await this.#measure(async () => {
       await this.flow(count, perSecond, submit);
       await this.advance(1_000);

@@ -12,7 +12,9 @@ export async function checkCost({ perKey, workers, producers, perSecond, tasks, 
     fleet.addWorkers(count);
     // Even four workers have handlers to spare.
     const ms = Math.min(200, 4_000 / perSecond);
-    costs.push(await fleet.costPerTask(tasks, perSecond, (n) => fleet.submit({ key: `k${n % 50}`, ...options }, ms)));
+    const submit = (n) => fleet.submit({ key: `k${n % 50}`, ...options }, ms);
+    // In a slow flow, most requests are polls, whose rate must be known as exactly as the total.
+    costs.push(await fleet.costPerTask(tasks, perSecond, submit, Math.max(4_000, (1_000 * tasks) / perSecond)));
     assert.equal(fleet.starts.length, tasks);
   }
   const [few, many] = costs;
