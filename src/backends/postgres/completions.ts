@@ -60,19 +60,21 @@ export function completeAll(store: PostgresStore, client: SqlClient, tasks: unkn
   const call = new CompletingCall(store, "tx.completeAll");
   return call.run(client, undefined, () => {
     const attempts = attemptsOf(tasks);
-    if (results !== undefined) checkResults(results, tasks as readonly object[]);
+    const refusal = results === undefined ? null : refusalOf(results, tasks as readonly object[]);
     const [first] = attempts;
+    if (first === undefined && refusal !== null) throw refusal;
     if (first === undefined) return [];
     const { session, key: claimKey } = first.delivery.claim;
     if (attempts.some(({ delivery }) => delivery.claim.session.store !== session.store)) {
       throw invalidArgument("tx.completeAll: the tasks are from several clients: pass those of one batch");
     }
     call.lock = `${claimKey}.${session.id.toString(16)}.${session.nextNumber()}`;
-    // Stage every task even if one throws: a task that is not staged would count as done when the handler returns.
-    const errors: unknown[] = [];
+    // Stage every task even if the call throws: a task that is not staged would count as done when the handler returns.
+    const errors: unknown[] = refusal === null ? [] : [refusal];
+    const accepted = refusal === null ? (results as readonly unknown[] | undefined) : undefined;
     const staged = attempts.flatMap((attempt, at) => {
       try {
-        return [attempt.complete(results?.[at], call)];
+        return [attempt.complete(accepted?.[at], call)];
       } catch (error) {
         errors.push(error);
         return [];
@@ -175,17 +177,16 @@ function attemptsOf(tasks: unknown): readonly Attempt<unknown>[] {
   throw badValue(tasks, "tx.completeAll", "tasks", "give an array of the tasks that a batch handler has received");
 }
 
-function checkResults(results: unknown, tasks: readonly object[]): asserts results is readonly unknown[] {
+function refusalOf(results: unknown, tasks: readonly object[]): Error | null {
   const count = tasks.length;
   const isValid = Array.isArray(results) && results.length === count;
   if (!isValid || results.some((each) => isError(each) || each instanceof Promise)) {
     const remedy = `give one result for each of the ${count} tasks, without errors or promises; leave failed tasks out of both arrays`;
-    throw badValue(results, "tx.completeAll", "results", remedy);
+    return badValue(results, "tx.completeAll", "results", remedy);
   }
-  if (areSwapped(tasks, results)) {
-    throw invalidArgument(
-      "tx.completeAll: the results have the IDs of the tasks' inputs in another order, so each task would get another's " +
-        "result: give them in the order of the tasks, or call tx.complete for each task",
-    );
-  }
+  if (!areSwapped(tasks, results)) return null;
+  return invalidArgument(
+    "tx.completeAll: the results have the IDs of the tasks' inputs in another order, so each task would get another's " +
+      "result: give them in the order of the tasks, or call tx.complete for each task",
+  );
 }

@@ -84,6 +84,27 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
     assert.match(errors[0], /in another order/);
   });
 
+  for (const [kind, spoil] of Object.entries({
+    "in another order": (rows) => rows.toReversed(),
+    "of another number": (rows) => rows.slice(0, 1),
+  })) {
+    test(`a handler that returns after its results ${kind} were refused runs again`, async () => {
+      await using app = await application(server.connectionString);
+      const { type, outcomes } = await submitBatch(app, ["a", "b"]);
+      const handler = async (tasks) => {
+        const tx = await app.begin();
+        for (const { input } of tasks) await tx.insert(input);
+        const rows = tasks.map(({ input }) => ({ id: input }));
+        const completing = app.q.inTransaction(tx.client).completeAll(tasks, spoil(rows));
+        await completing.catch(() => undefined);
+        await tx.commit();
+      };
+      type.workBatch(handler, { size: 2, maxWaitMs: 200 }).on("failed", () => undefined);
+      assert.deepEqual(await outcomes(), [{ id: "a" }, { id: "b" }]);
+      assert.equal((await app.rows()).length, 2);
+    });
+  }
+
   for (const isLostFirst of [true, false]) {
     test(`a task of a batch that is taken over ${isLostFirst ? "during" : "after"} completeAll is applied once`, async () => {
       await using app = await application(server.connectionString);
