@@ -236,6 +236,11 @@ export class Consumer<T> implements AsyncDisposable {
     this.#window.resize(prefetch);
   }
 
+  /** @internal Lets a closing client wait for work that outlasts its message. Returns a function that ends the wait. */
+  track(work: ActiveConsumer): () => void {
+    return trackConsumer(this.#queue.sessions, work);
+  }
+
   /** @internal */
   ownsAllPartitions(): boolean {
     return this.#partitions.ownsAll;

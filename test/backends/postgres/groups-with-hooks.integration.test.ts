@@ -35,13 +35,14 @@ describe("groups under hooks", { skip: missing(POSTGRES), timeout: 120_000 }, ()
       await task.receive("repaired");
     });
     text.start();
-    report.start();
+    const worker = report.start();
     const handle = await report.submit(null);
     const areDone = async () => assert.equal(await text.count({ state: "done" }), sizes.length);
     await eventually("the members are done", areDone, { withinMs: 15_000 });
     assert.deepEqual(await retentionOf("text"), new Set([17]));
     await handle.send("repaired", true);
     await handle.result(LIMIT);
+    await worker.drain(LIMIT);
     assert.deepEqual(await retentionOf("text"), new Set([1]));
     assert.deepEqual(await Array.fromAsync(handle.group("texts").results(), ({ result }) => result.length), sizes);
   });

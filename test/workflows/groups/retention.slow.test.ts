@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { GrpcStatus, QuorateError } from "../../../src/errors.ts";
 import { NonRetryableError } from "../../../src/index.ts";
-import { onWrite, storedUnder } from "../store-faults.ts";
+import { onWrite, puts, storedUnder } from "../store-faults.ts";
 import { itemsOf, setUp } from "./fixture.ts";
 
 const HOUR = 3_600_000;
@@ -120,6 +120,80 @@ test("a parent succeeds if it cannot release its members, which a worker then de
   assert.equal(await members(), 3);
   await work();
   assert.equal(await members(), 0);
+});
+
+const isEndOf = (type, writes) =>
+  writes.some(({ key, value }) => key.startsWith(`task/${type}//t/`) && value?.startsWith('{"state":"done"'));
+
+test("a parent is done although its client closes before the members are released", async () => {
+  const { world, run, row, submit, startParent } = scenario({ parentOptions: { attempts: 1 } });
+  row.work(() => 1);
+  const { q, store } = startParent();
+  const releasing = Promise.withResolvers();
+  onWrite(store, (writes) => {
+    if (!writes.some(({ key, ignoreValue }) => ignoreValue && key.startsWith("task/row//t/"))) return undefined;
+    releasing.resolve();
+    return new Promise(() => undefined);
+  });
+  const task = await submit({ waits: true });
+  await run(task.send("repaired", true));
+  await run(releasing.promise);
+  await run(q.close());
+  startParent();
+  await world.advance(5_000);
+  assert.equal((await run(task.status())).state, "done");
+});
+
+test("a parent that fails because its outcome is refused keeps the results", async () => {
+  const { world, run, store, begin, members } = scenario();
+  onWrite(store, (writes) => {
+    if (isEndOf("import", writes))
+      throw new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "permission denied");
+  });
+  await assert.rejects(run((await begin()).result()), { code: "TASK_FAILED" });
+  await world.advance(3 * DAY);
+  assert.equal(await members(), 3);
+});
+
+test("a client that closes as soon as it has the parent's result releases the members", async () => {
+  const { world, run, connect, startParent, members } = scenario();
+  const { q, store, row, imports } = startParent(connect());
+  row.work(() => 1);
+  onWrite(store, (writes) =>
+    puts(writes, /^task\/row\/\/t\//) ? new Promise((resolve) => store.clock.after(1_000, resolve)) : undefined,
+  );
+  await run(imports.run({}).then(() => q.close()));
+  await world.advance(1.5 * DAY);
+  assert.equal(await members(), 0);
+});
+
+test("released members get their workers' day, whatever keepMs the parent's client gives their type", async () => {
+  const { world, run, connect, startParent, begin, members } = scenario();
+  const task = await begin({ waits: true });
+  const client = connect();
+  const { worker } = startParent({ ...client, row: client.q.tasks.type("row", { keepMs: 10_000 }) });
+  await run(task.send("repaired", true));
+  await run(task.result().then(() => worker.drain()));
+  await world.advance(HOUR);
+  assert.equal(await members(), 3);
+});
+
+test("a member still lists a late message after its parent has succeeded", async () => {
+  const { run, store, connect, begin, work } = scenario();
+  const other = connect();
+  let member;
+  onWrite(store, (writes) => {
+    if (member !== undefined || !isEndOf("row", writes)) return undefined;
+    const { key } = writes.find((write) => write.key.startsWith("task/row//t/"));
+    member = other.row.handle(decodeURIComponent(key.slice("task/row//t/".length)));
+    return member.send("late", 1);
+  });
+  const task = await begin({ waits: true });
+  await work(60_000);
+  await run(task.send("repaired", true));
+  await work();
+  assert.equal(await run(task.result()), 3);
+  assert.equal((await run(member.status({ details: true }))).pendingMessages?.length, 1);
 });
 
 test("members that return nothing, or have their own limit, expire while the parent waits", async () => {

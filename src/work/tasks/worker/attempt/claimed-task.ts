@@ -17,6 +17,7 @@ import { cancelChildrenIn } from "../../admin/changes/cancel.ts";
 import { taskCancelled } from "../../format/errors.ts";
 import type { Change, Finishing, TaskEvent } from "../../format/events.ts";
 import type { OptionalKey, Task } from "../../format/stage.ts";
+import { groupsIn } from "../../format/steps/added-items.ts";
 import { encodeCleanups, failedCleanupsIn } from "../../format/steps/cleanup-marker.ts";
 import { archiveCheckpoint, isOwnCheckpoint } from "../../format/steps/kept-checkpoint.ts";
 import { PATHS } from "../../format/steps/step-format.ts";
@@ -53,6 +54,7 @@ import { awaitRunningMembers } from "./cancelled-members.ts";
 import { describeExhaustion } from "./exhaustion.ts";
 import { type FinishOptions, finishTask } from "./finish.ts";
 import { writeNextInput } from "./next-input.ts";
+import { releaseAfter } from "./released-members.ts";
 import { hasRateOrPause, holdsLimitSlot, retryLimitsOf } from "./retry-limits.ts";
 import { TaskJournal } from "./task-journal.ts";
 import { HeldMessage } from "./task-message.ts";
@@ -93,6 +95,8 @@ export class ClaimedTask {
    * - `split`: the task is still held, and runs again in a smaller batch
    */
   batchState: "alone" | "shared" | "thrown" | "split" = "alone";
+  /** Set if the task succeeds with groups. Resolves when their members are released. */
+  releasing: Promise<void> | null = null;
   /** Which of its keys the task may have. */
   readonly #mayHave: Record<OptionalKey, boolean>;
   #checkpoints = 0;
@@ -585,7 +589,11 @@ export class ClaimedTask {
       hasNotices,
       plan,
     };
-    return finishTask(task, record, options);
+    const groups = record.state === "done" && log !== null ? groupsIn(log.data.keys()) : null;
+    const finishing = finishTask(task, record, options);
+    if (groups !== null && groups.length > 0)
+      this.releasing = releaseAfter(finishing, this.#parts, groups, delivery.claim.session.signal);
+    return finishing;
   }
 
   async #get(key: ByteString): Promise<KeyValue | undefined> {

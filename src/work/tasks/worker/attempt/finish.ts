@@ -7,7 +7,6 @@ import type { ByteString, Compare, LeaseId } from "../../../../shared/wire/kv.ts
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
 import { cancelChildrenIn } from "../../admin/changes/cancel.ts";
 import type { Change, Finishing } from "../../format/events.ts";
-import { groupsIn } from "../../format/steps/added-items.ts";
 import { delaySendersOp } from "../../format/steps/step-archive.ts";
 import { pendingIn } from "../../format/steps/step-format.ts";
 import { cancels, decodeRecord } from "../../format/task/format.ts";
@@ -19,7 +18,6 @@ import { readSuccessor, type Successor } from "../../store/steps/former-holders.
 import { warnUnreceived } from "../../store/steps/unreceived.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { failDeliveries } from "./failed-deliveries.ts";
-import { releaseMembers } from "./released-members.ts";
 
 /** Additional writes that are committed with a task's final record. */
 export interface FinishOptions extends Pick<Finishing, "effects" | "result"> {
@@ -47,7 +45,6 @@ export async function finishTask(
   const { typeContext, delivery, log } = task;
   const { keys, resultLeases } = typeContext;
   if (record.state === "cancelled" && log !== null) await cancelChildren(task, log);
-  if (record.state === "done" && log !== null) await releaseGroups(task, log);
   const mayHold = options.hasResult === true && memberOf(delivery.value.id) !== undefined && resultLeases.isDoneDefault;
   const kind = mayHold && (typeContext.state.hasGroupsMarker || (await readGroupsMarker(task))) ? "held" : record.state;
   if (kind === "held") task = { ...task, history: { ...task.history, isHeld: true } };
@@ -141,13 +138,6 @@ function storedRecord(key: ByteString, { success }: Change): FinishedRecord | nu
 async function cancelChildren(task: FinishingTask, log: StepLog): Promise<void> {
   using ctx = contextOf(task);
   await cancelChildrenIn(task.typeContext, log.data, ctx);
-}
-
-async function releaseGroups(task: FinishingTask, log: StepLog): Promise<void> {
-  for (const group of groupsIn(log.data.keys())) {
-    using ctx = contextOf(task);
-    await releaseMembers(task.typeContext, group, ctx);
-  }
 }
 
 async function successorOf(task: FinishingTask): Promise<Successor | undefined> {
