@@ -34,6 +34,8 @@ const MAX_AGREEING = TIMINGS.length / 2;
 const FURTHER_TIMINGS = 4 * TIMINGS.length;
 /** The share by which further timings move the operator's calls. No drawn delay crosses the end of a short wait. */
 const MAX_SHIFT = 0.2;
+/** One call is also moved alone, by each of these that is within that share. */
+const SHIFTS_MS = [10, 20, 40, 80, 160].flatMap((ms) => [ms, -ms]);
 
 /** The tree takes part in two pairs, and the search for a cause repeats scenarios. */
 const observed = new Map<string, Observation>();
@@ -64,8 +66,9 @@ export async function compare(pair: Pair, scenario: Scenario, timings: number = 
 /**
  * Whether the older version can give the newer one's outcome, with other latencies and slightly earlier or later calls.
  * A call then comes at a tie, which a version that is a little faster decides differently.
+ * @param label of the call that makes the versions differ
  */
-export async function isOpenRace(pair: Pair, scenario: Scenario): Promise<boolean> {
+export async function isOpenRace(pair: Pair, scenario: Scenario, label: number): Promise<boolean> {
   const older: Observation[] = [];
   for (const timing of TIMINGS.keys()) older.push(await observeOnce(pair.older, scenario, timing));
   const newer = await observeOnce(pair.newer, scenario, 0);
@@ -75,7 +78,22 @@ export async function isOpenRace(pair: Pair, scenario: Scenario): Promise<boolea
     const further = await observeOnce(pair.older, { ...scenario, calls }, TIMINGS.length + index);
     if (reproduces(further, newer, older)) return true;
   }
+  // A common factor keeps the distance between two calls with the same delay.
+  const delayMs = scenario.calls?.find((call) => call.label === label)?.delayMs ?? 0;
+  for (const ms of SHIFTS_MS.filter((each) => Math.abs(each) <= MAX_SHIFT * delayMs)) {
+    const calls = scenario.calls?.map((call) => (call.label === label ? { ...call, delayMs: delayMs + ms } : call));
+    const further = await observeOnce(pair.older, { ...scenario, calls }, 0);
+    if (orderOfActions(further) === orderOfActions(newer) && reproduces(further, newer, older)) return true;
+  }
   return false;
+}
+
+export function isAction(name: string): boolean {
+  return name.startsWith("call ");
+}
+
+function orderOfActions({ facts }: Observation): string {
+  return [...facts.keys()].filter(isAction).join();
 }
 
 /**

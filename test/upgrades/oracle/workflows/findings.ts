@@ -1,7 +1,7 @@
 /** Traces the changes in a scenario to their cause, separates the intended ones, and shrinks the others. */
 import { shrink } from "../../../workflows/generated/shrink.ts";
 import { type Difference, INTENDED, type Intended, reconcile } from "../differences.ts";
-import { type Change, compare, isOpenRace, observeOnce, type Pair } from "./compare.ts";
+import { type Change, compare, isAction, isOpenRace, observeOnce, type Pair } from "./compare.ts";
 import { describe, type Scenario } from "./scenario.ts";
 
 /**
@@ -41,10 +41,6 @@ export async function findingsOf(pair: Pair, scenario: Scenario, timings?: numbe
     if (earlier.length > 0) return [await findingOf(pair, plan, actions[count - 1], earlier)];
   }
   return [await findingOf(pair, scenario, actions.at(-1), changes)];
-}
-
-function isAction(name: string): boolean {
-  return name.startsWith("call ");
 }
 
 /**
@@ -101,7 +97,7 @@ async function explanationOf(
   if (finding.call === undefined) return undefined;
   const [first] = await findingsOf(pair, finding.plan, 1);
   if (first?.call !== undefined && reconcile(pair.part, [first], intended).unlisted.length === 0) return first;
-  return (await isOpenRace(pair, finding.plan)) ? finding : undefined;
+  return (await isOpenRace(pair, finding.plan, finding.call)) ? finding : undefined;
 }
 
 /** The cause of a finding, and how the first workflow ends on each version. Shrinking keeps it. */
