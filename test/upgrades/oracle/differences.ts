@@ -37,6 +37,16 @@ function missed({ older, newer }: Difference): number {
   return before - after;
 }
 
+/** Returns the changed facts that do not concern a workflow that the operator has submitted, or its descendants. */
+function withoutResubmitted(lines: string): string[] {
+  return lines.split("\n").filter((line) => !/^[^:]*\bagain\d/.test(line));
+}
+
+/** Whether nothing of the workflows that the operator has submitted has run. */
+function isNoneStarted(lines: string): boolean {
+  return lines.split("\n").every((line) => /^result: |^task again[\d.]+: delayed |: \(none\)$/.test(line));
+}
+
 /** Returns how long the stalls and outages of a plan of coordination last in all. */
 function interruptedMs(plan: string): number {
   const faults = JSON.parse(plan).script.filter(({ kind }) => kind === "stall" || kind === "outage");
@@ -60,7 +70,7 @@ export const INTENDED: readonly Intended[] = [
     scenario: /t\.settled\(/,
     // Any action that keeps the parent from running can cause it.
     fact: /^/,
-    older: /^(race of \S+ with a late group: settled\n)+(task w.*\n?)+$/,
+    older: /^(race of \S+ with a late group: settled\n)+(task (w|again).*\n?)+$/,
     newer: /^(race of \S+ with a late group: timeLimit\n)+task /,
     holds: ({ older, newer }) => older.replaceAll("settled", "timeLimit").replaceAll("member 0", "member 1") === newer,
     changelog: "A group that ends after its time limit loses the race",
@@ -87,22 +97,50 @@ export const INTENDED: readonly Intended[] = [
   },
   {
     part: "workflows",
-    scenario: /unique: "(finished|replace)".*orders\.submit.*\.retry/s,
+    scenario: /shipments: "nowhere".*t\.(group|add)\(/s,
+    fact: /^orders\.submit/,
+    older: /^start of again/m,
+    newer: /^task again[\d.]+: delayed /m,
+    holds: ({ scenario, newer }) =>
+      /unique: "(finished|replace)"/.test(scenario) && withoutResubmitted(newer).length === 0 && isNoneStarted(newer),
+    changelog: "A group's members that have not started need a worker to end, too.",
+    plan: '{"script":[{"kind":"call","label":0,"name":"group0","type":"child","script":[]}],"calls":[{"label":1,"after":0,"delayMs":1000,"actions":["orders.submit()"]}],"shipments":"nowhere","unique":"replace"}',
+  },
+  {
+    part: "workflows",
+    scenario: /unique: "(finished|replace)".*orders\.submit/s,
     fact: /^(order|orders|task)\.retry/,
     older: /^result: (true|[1-9]\d*)\n/,
     newer: /^result: (FAILED_PRECONDITION|\d+)\n/,
     holds: (difference) => difference.newer.includes("FAILED_PRECONDITION") || missed(difference) > 0,
-    changelog: "A retry takes its unique key again",
+    changelog: "The retry is refused if the key has been replaced since the failure, or while another task holds it.",
     plan: '{"script":[{"kind":"step","label":99,"name":"n99","fails":"until retry","error":"nonRetryable"}],"calls":[{"label":1,"delayMs":1000,"actions":["orders.submit()","order.retry()"]}],"unique":"replace"}',
   },
   {
     part: "workflows",
-    scenario: /unique: "finished".*\.retry.*orders\.submit/s,
-    fact: /^orders\.submit\(\)/,
-    older: /^result: accepted\n/,
-    newer: /^result: duplicate(\n(start of|task|step) again.*: \(none\))+$/,
-    changelog: "A retry takes its unique key again",
+    scenario: /unique: "finished".*\/\/ call .*\.retry/s,
+    fact: /^orders\.submit(All)?\(\)/,
+    older: /^result: .*accepted/,
+    newer: /^result: .*duplicate/,
+    holds: ({ newer }) => withoutResubmitted(newer).length === 1 && isNoneStarted(newer) && !/: delayed /.test(newer),
+    changelog: "A retry takes its unique key again, so a later submission is a duplicate",
     plan: '{"script":[{"kind":"step","label":99,"name":"n99","fails":"until retry","error":"nonRetryable"}],"calls":[{"label":1,"delayMs":1000,"actions":["order.retry()","orders.submit()"]}],"unique":"finished"}',
+  },
+  {
+    part: "workflows",
+    scenario: /unique: "replace".*\/\/ call .*\.retry/s,
+    fact: /^orders\.submit(All)?\(\)/,
+    older: /^start of again\S+ before the end of: w\d/m,
+    newer: /^task w\d( from a short wait)?: cancelled/m,
+    // Only the replaced workflows and their descendants change, apart from what the new ones overlap.
+    holds: ({ newer }) =>
+      newer.split("\n").every((line) => {
+        const workflow = /^[^:]*\b(w\d)/.exec(line)?.[1];
+        if (workflow === undefined) return /^start of again.*: (alone|\(none\))$/.test(line);
+        return new RegExp(`^task ${workflow}( from a short wait)?: cancelled`, "m").test(newer);
+      }),
+    changelog: "so a later submission is a duplicate or replaces the retried task.",
+    plan: '{"script":[{"kind":"step","label":0,"name":"n0","fails":"until retry","error":"nonRetryable"},{"kind":"sleep","label":1,"name":"n1","ms":2500}],"calls":[{"label":1,"delayMs":1000,"actions":["order.retry()"]},{"label":2,"after":1,"delayMs":1000,"actions":["orders.submit()"]}],"unique":"replace"}',
   },
   // The successor still waits when it is cancelled itself, so it has added no members.
   {
@@ -124,6 +162,21 @@ export const INTENDED: readonly Intended[] = [
     changelog: "`erase()` [waits for the tasks that are submitted during the call]",
     isRace: true,
     plan: '{"script":[{"kind":"loop","label":12,"count":2,"body":[{"kind":"call","label":1,"name":"n1","script":[{"kind":"sleep","label":3,"name":"n3","ms":2500}]}]}],"calls":[{"label":4,"delayMs":100,"actions":["orders.submitAll()"]},{"label":5,"after":1,"delayMs":100,"actions":["tasks.erase({ labels })"]}]}',
+  },
+  // That workflow runs instead of being cancelled, and its children are erased too.
+  {
+    part: "workflows",
+    scenario: /tasks\.erase\(/,
+    fact: /^orders\.submit.* during an erase$/,
+    older: /^[^:]*\bagain\d/m,
+    newer: /^(?!.*by the library)/s,
+    holds: ({ older, newer }) => {
+      const [before, after] = [older, newer].map((lines) => withoutResubmitted(lines).join("\n"));
+      const count = (line: string): number => Number(/^call \S+ tasks\.erase.*: (\d+)$/.exec(line)?.[1]);
+      return !/^task again[\d.]+: cancelled/m.test(newer) && (after === "" || count(after) > count(before));
+    },
+    changelog: "`erase()` [waits for the tasks that are submitted during the call]",
+    plan: '{"script":[{"kind":"onCancel","label":0,"name":"n0","ms":1200},{"kind":"sleep","label":1,"name":"n1","ms":2500},{"kind":"step","label":2,"name":"n2"}],"calls":[{"label":1,"after":1,"delayMs":300,"actions":["tasks.erase({ labels })"]},{"label":2,"after":1,"delayMs":1000,"actions":["orders.submit()"]}]}',
   },
   // Coordination
   {
@@ -227,6 +280,16 @@ export const INTENDED: readonly Intended[] = [
     newer: /^result: false(\nmessage w0\/\S+: TASK_FINISHED)*\ntask w0 from a short wait: cancelled/,
     changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["order.cancel()","order.remove()"]}]}',
+  },
+  // The call deletes the task only at its next check, so a message finds the cancelled task until then.
+  {
+    part: "short waits",
+    scenario: /task\.receive\(/,
+    fact: "tasks.erase({ labels }) during a short wait",
+    older: /^(message \S+: TASK_UNKNOWN\n?)+$/,
+    newer: /^(message \S+: TASK_FINISHED\n?)+$/,
+    changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
+    plan: '{"script":[{"kind":"receive","label":1,"name":"n1","sentAfterMs":400}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["tasks.erase({ labels })"]}]}',
   },
   {
     part: "short waits",

@@ -29,6 +29,7 @@ const LIMIT_MS = 400_000;
 /** Keeps a few workflows out of step with each other. */
 const STAGGER_MS = 330;
 const FIRST = "w0";
+const PENDING = "does not return";
 const DIGEST = { key: "digest", windowMs: 700, maxWaitMs: 1_500, collect: { maxItems: 3 } };
 
 /** Timings beyond the list repeat its latencies, with other random draws. */
@@ -175,11 +176,13 @@ class Application {
       // An action can end the short wait in which the next one comes.
       waiting = action.startsWith("sleep") ? [] : [...waiting, ...this.#journal.inShortWait];
       this.#shared.isRepaired ||= action.includes("retry");
-      this.#callFacts.set(fact, "does not return");
+      const isErasing = this.#callFacts.entries().some(([name, value]) => name.includes("erase") && value === PENDING);
+      this.#callFacts.set(fact, PENDING);
       const operator = this.#operator(label, task);
       this.#callFacts.set(fact, await outcomeOf(() => ACTIONS[action](operator)));
       for (const { scope } of waiting.filter((each) => addresses(action, operator, each)))
         this.#journal.notes.set(fact, "during a short wait").set(`task ${scope}`, "from a short wait");
+      if (isErasing && action.startsWith("orders.submit")) this.#journal.notes.set(fact, "during an erase");
     }
     this.#journal.touch();
     this.#pendingCalls--;
