@@ -139,7 +139,9 @@ export async function runGroupProgram(program: GroupProgram, seed: number, relea
     const { winner, results, counts: all } = status.result;
     assert.deepEqual([all[at].total, all[at].unfinished], [rows.length, 0], "settled() waits for all members");
     if (!times.retried) assert.deepEqual(all[at], counts, "settled() has the final counts");
-    if (at > 0 || (winner ?? "settled") === "settled") assert.equal(counts.cancelled, 0, "no other group is cancelled");
+    // The cancellation of a done parent reaches the members that were retried after it had counted them.
+    const { cancelled } = times.retried && program.incidents.some(({ kind }) => kind === "cancel") ? all[at] : counts;
+    if (at > 0 || (winner ?? "settled") === "settled") assert.equal(cancelled, 0, "no other group is cancelled");
     if (at > 0) continue;
     assert.ok(results.length >= all[0].done && results.every(({ result }) => rows.includes(result)));
     if (winner === undefined || times.retried) continue;
