@@ -1,5 +1,5 @@
 /** What each kind of activity does. Text that it returns is compared, and so is the code of an error that it throws. */
-import { type Actor, stall } from "./actor.ts";
+import { type Actor, stall, whenRunning } from "./actor.ts";
 import { lead, locate, lock, observe, own } from "./holders.ts";
 import { admit, exhaust, hammer } from "./limiters.ts";
 import type { Kind } from "./scenario.ts";
@@ -27,6 +27,7 @@ export const ACTIVITIES: Readonly<Record<Kind, (actor: Actor) => Promise<unknown
   },
   close: async ({ app, process, report }) => {
     app.retire(process);
+    await whenRunning(process);
     await report.timed("close", () => process.q.close());
   },
 };

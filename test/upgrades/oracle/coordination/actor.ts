@@ -23,6 +23,11 @@ export function sleep({ store }: Process, ms: number, signal?: AbortSignal): Pro
   });
 }
 
+/** Waits for a stall to end, because a stalled process can make no call. */
+export function whenRunning({ store }: Process): Promise<void> {
+  return new Promise((resolve) => store.clock.soon(resolve));
+}
+
 export function abortedAfter({ store }: Process, ms: number): AbortSignal {
   const controller = new AbortController();
   store.clock.after(ms, () => controller.abort());

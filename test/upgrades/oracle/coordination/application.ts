@@ -6,6 +6,7 @@ import type { Quorate } from "../../../../src/index.ts";
 import { seeded } from "../../../support/seeded.ts";
 import type { Version } from "../workflows/version.ts";
 import { ACTIVITIES } from "./activities.ts";
+import { whenRunning } from "./actor.ts";
 import { Journal } from "./journal.ts";
 import { grantsFor, restrict } from "./roles.ts";
 import { type Activity, FEATURE_OF, type Scenario } from "./scenario.ts";
@@ -140,8 +141,7 @@ export class Application {
     const process = this.#current.getOrInsertComputed(client, () => this.connect(client));
     if (kind === "observe" || kind === "watch") this.#pending.delete(activity);
     else this.#pending.set(activity, process);
-    // A stalled process begins its activity when it resumes.
-    if (FEATURE_OF[kind] !== undefined) await new Promise<void>((resolve) => process.store.clock.soon(resolve));
+    if (FEATURE_OF[kind] !== undefined) await whenRunning(process);
     const report = this.journal.reportOf(activity, process.latencyMs);
     await report.result("end", () => ACTIVITIES[kind]({ app: this, process, activity, report }));
     this.#pending.delete(activity);
