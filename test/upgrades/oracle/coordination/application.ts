@@ -9,11 +9,9 @@ import { ACTIVITIES } from "./activities.ts";
 import { whenRunning } from "./actor.ts";
 import { Journal } from "./journal.ts";
 import { grantsFor, restrict } from "./roles.ts";
-import { type Activity, FEATURE_OF, type Scenario } from "./scenario.ts";
+import { type Activity, FEATURE_OF, JITTER_MS, type Scenario } from "./scenario.ts";
 
 export const SESSION_TTL_MS = 3_000;
-/** Each timing delays each activity by up to this, so that it decides ties differently. */
-const JITTER_MS = 60;
 /** Exceeds the sum of all drawn holds. */
 const LIMIT_MS = 90_000;
 const REQUESTS = ["range", "put", "deleteRange", "txn", "grantLease", "revokeLease", "leaseState", "watch"] as const;

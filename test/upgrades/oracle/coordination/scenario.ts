@@ -70,6 +70,8 @@ export const FEATURE_OF: Readonly<Partial<Record<Kind, Feature>>> = {
 
 /** Activities begin at multiples of this, and no drawn duration is one, so that few events tie. */
 const SLOT_MS = 700;
+/** Each timing delays each activity by up to this, so that it decides ties differently. */
+export const JITTER_MS = 60;
 const HOLDS_MS = [200, 1_100, 2_500, 6_000];
 const WRITE_FAULTS = ["aborted", "timed out", "applied", "lost", "late"] as const;
 
@@ -203,4 +205,20 @@ export function scenarioOf(seed: number): Scenario {
     latenciesMs: Object.fromEntries(clients.map((client) => [client, random.pick([1, 1, 3, 12])])),
     limited: clients.filter(() => random.below(2) === 0),
   };
+}
+
+/**
+ * Returns the activities that begin on a holder's client just as its write `number` is due to end, if its first write has a
+ * fault. Whether they precede that write can depend on the round trip that stops the first one.
+ */
+export function tiesWithWrite({ script, latenciesMs = {} }: Scenario, number: number): Activity[] {
+  return script.flatMap(({ fault, isSteady, client = 0, atMs = 0, forMs = 0, count = 1 }) => {
+    if (fault === undefined || !isSteady) return [];
+    const roundTripMs = 2 * (latenciesMs[client] ?? 1);
+    // One each for the session, the acquisition and stopping the first write.
+    const dueMs = atMs + ((number - 1) * forMs) / count + (number + 3) * roundTripMs;
+    return script.filter(
+      (other) => (other.client ?? 0) === client && Math.abs((other.atMs ?? 0) - dueMs) <= JITTER_MS + roundTripMs,
+    );
+  });
 }
