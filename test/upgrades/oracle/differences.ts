@@ -2,6 +2,7 @@
  * The intended differences between the latest release and the working tree. Any other difference fails, and so does an
  * entry that no longer occurs. After a release, keep only the entries for short waits.
  */
+import { tiesWithWrite } from "./coordination/scenario.ts";
 
 /** One fact that an application observes differently on two versions. */
 export interface Difference {
@@ -207,6 +208,29 @@ export const INTENDED: readonly Intended[] = [
     newer: /^(TIMEOUT|ok|FENCED|SESSION_LOST|\(none\))$/,
     changelog: "If that next write has a `timeoutMs`, it waits that long for an outage to end",
     plan: '{"script":[{"kind":"lock","label":1,"name":"a","forMs":1100,"fault":"lost"},{"kind":"outage","label":2,"atMs":700,"forMs":4400}]}',
+  },
+  {
+    part: "coordination",
+    scenario: /"stall"/,
+    fact: /^(lock|lead): write 2 after an unknown outcome$/,
+    older: "ok",
+    // A stall that outlasts the session begins while the earlier write is being stopped, so this one is never sent.
+    newer: "FENCED",
+    holds: ({ scenario }) =>
+      tiesWithWrite(JSON.parse(scenario), 2).some(({ kind, forMs = 0 }) => kind === "stall" && forMs > 3_000),
+    changelog: "It is [applied before the next one, or never]",
+    plan: '{"script":[{"kind":"lock","label":1,"name":"b","forMs":2500,"count":4,"isSteady":true,"fault":"aborted","client":1},{"kind":"stall","label":2,"atMs":700,"forMs":4400,"client":1}],"latenciesMs":{"1":12}}',
+  },
+  {
+    part: "coordination",
+    scenario: /"crash"/,
+    fact: /^(lock|lead): write 3$/,
+    older: "ok",
+    // Stopping the first write has delayed the later ones by a round trip, so the crash precedes the response.
+    newer: "(none)",
+    holds: ({ scenario }) => tiesWithWrite(JSON.parse(scenario), 3).some(({ kind }) => kind === "crash"),
+    changelog: "It is [applied before the next one, or never]",
+    plan: '{"script":[{"kind":"lock","label":1,"name":"a","forMs":2500,"count":4,"isSteady":true,"fault":"lost","client":2},{"kind":"crash","label":3,"atMs":1400,"client":2}],"latenciesMs":{"2":12}}',
   },
   {
     part: "coordination",
