@@ -30,3 +30,9 @@ test("durable steps violate no guarantee if workers are paused for longer than t
     assert.equal((await runPlan(planOf(seed, "raft", "paused workflows"))).failure, null);
   }
 });
+
+test("messages of one name are received once and in order", async () => {
+  for (const seed of [1, 2, 3, 4]) {
+    assert.equal((await runPlan(planOf(seed, "raft", "shared message names"))).failure, null);
+  }
+});

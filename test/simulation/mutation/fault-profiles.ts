@@ -77,6 +77,7 @@ export type ProfileName =
   | "routing"
   | "fairness"
   | "cancelled workflows"
+  | "shared message names"
   | "sagas";
 
 const withMix = (plan: Plan, mix: Partial<OperationMix>): Plan => ({
@@ -516,6 +517,17 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
       if (plan.recipes?.steps === undefined) return plan;
       const steps = { ...plan.recipes.steps, atOnce: 5, cancelling: 1, waitMs: 2_000 };
       return { ...plan, recipes: { ...plan.recipes, recipes: ["workflows"], thinkMs: 150, steps, faults: [] } };
+    },
+  },
+
+  /** Workflows receive several messages of one name, and sleep for long enough to be replayed in between. */
+  "shared message names": {
+    shape: ({ seed, cluster }) => {
+      const plan = drawPlan(seed, { engine: cluster.engine, steps: true, members: 1, faults: [] });
+      if (plan.recipes?.steps === undefined) return plan;
+      const busy = { atOnce: 10, cancelling: 0, featureShare: 0, waitMs: 2_000 };
+      const steps = { ...plan.recipes.steps, ...busy, sharesMessageName: true };
+      return { ...plan, recipes: { ...plan.recipes, recipes: ["workflows"], thinkMs: 150, steps } };
     },
   },
 

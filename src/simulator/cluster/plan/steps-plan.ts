@@ -43,6 +43,8 @@ export interface StepsPlan {
   readonly rewinding?: number;
   /** Limits with which workers cache even short runs, and evict some. Default: those of production. */
   readonly runCache?: RunCacheLimits;
+  /** Whether the receives that a script makes one after another have the same name. Default: each has its own. */
+  readonly sharesMessageName?: boolean;
   /** The fraction of tasks that have the limit key. */
   readonly keyed: number;
   /** The fraction of operations that debounce, purge, schedule or transactionally submit a task. */

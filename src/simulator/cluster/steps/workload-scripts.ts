@@ -24,6 +24,7 @@ export function attendedScript(random: SeededRandom, plan: StepsPlan): AttendedS
   const before = generator.sequence(random.below(3), TOP);
   const from = generator.instruction(pick(random, ["step", "step", "call", "recovered"] as const), TOP, FROM);
   const script = named([...before, from, ...generator.sequence(1 + random.below(3), TOP)]);
+  if (plan.sharesMessageName) shareMessageName(script);
   return {
     script,
     fromLabel: instructionsIn([from]).find(({ kind }) => kind !== "try")?.label ?? from.label,
@@ -42,6 +43,15 @@ function named(script: Script): Script {
     if ("name" in each && each.name !== FROM) Object.assign(each, { name: `n${each.label}` });
   }
   return script;
+}
+
+/**
+ * Only receives of one name can take a message twice or out of order. Those in a branch or in `Promise.race` keep their
+ * own names, because a receive is refused while an earlier one of its name is waiting.
+ */
+function shareMessageName(script: Script): void {
+  const sequential = script.flatMap((each) => (each.kind === "race" && !each.isImplicit ? each.branches.flat() : each));
+  for (const each of sequential) if (each.kind === "receive") Object.assign(each, { name: "shared" });
 }
 
 function generatorFor(random: SeededRandom, { waitMs, keyed }: StepsPlan): ScriptGenerator {

@@ -79,6 +79,7 @@ export const steps: readonly Mutant[] = [
     name: "received-message-kept",
     description: "A receive does not delete its message from the store, so a later run receives it again.",
     source: "docs/internals/steps.md, message or timeout",
+    profile: "shared message names",
     patches: [{ file: "src/work/tasks/run/log/step-log.ts", text: "      values.set(path, null);\n", replacement: "" }],
   },
   {
@@ -86,6 +87,7 @@ export const steps: readonly Mutant[] = [
     name: "message-id-ignored",
     description: "A send does not look for the marker of its message's ID, so a repeated send delivers it twice.",
     source: "docs/internals/steps.md, the send transaction",
+    profile: "shared message names",
     patches: [
       {
         file: "src/work/tasks/admin/messages/mailbox.ts",
