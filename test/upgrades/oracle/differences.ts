@@ -81,17 +81,17 @@ export const INTENDED: readonly Intended[] = [
     part: "workflows",
     scenario: /unique: "(finished|replace)"/,
     fact: /^orders\.submit/,
-    older: /^(start of again\S+: beside w\d\n)*(start of again\S+ before the end of: w\d\n?)+$/,
+    older: /^(start of again\S+: beside \S+\n)*(start of again\S+ before the end of: .+\n?)+$/,
     newer: /^(start of again\S+: alone\n)*(start of again\S+ before the end of: \(none\)\n?)+$/,
     changelog: "A task with a unique key starts only when the key's former holders have ended.",
     plan: '{"script":[{"kind":"step","label":0,"name":"do","ms":1500}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["worker.stall(3 s)","order.cancel()","orders.submit()"]}],"unique":"finished","workers":2}',
   },
-  // A child's step ends while the successor waits for that child.
+  // The step of a child or of a stalled worker ends while the successor waits for it.
   {
     part: "workflows",
-    scenario: /unique: "(finished|replace)".*t\.child\(/s,
+    scenario: /unique: "(finished|replace)".*(t\.child|worker\.stall)\(/s,
     fact: /^orders\.submit/,
-    older: /^(start of again\S+: beside w\d\n?)+$/,
+    older: /^(start of again\S+: beside \S+\n?)+$/,
     newer: /^(start of again\S+: alone\n?)+$/,
     changelog: "A task with a unique key starts only when the key's former holders have ended.",
     plan: '{"script":[{"kind":"call","label":2,"name":"child","script":[{"kind":"step","label":0,"name":"do","ms":1500}]}],"calls":[{"label":1,"after":0,"delayMs":1000,"actions":["worker.stall(3 s)","tasks.cancelAll({ labels, unfinished })","orders.submitAll()"]}],"unique":"finished","workers":2}',
@@ -152,6 +152,17 @@ export const INTENDED: readonly Intended[] = [
     newer: /^(task again\S+#\d+[^:]*: \(none\)\n?)+$/,
     changelog: "A task with a unique key starts only when the key's former holders have ended.",
     plan: '{"script":[{"kind":"call","label":0,"name":"group0","type":"child","script":[{"kind":"onCancel","label":1,"name":"n1"},{"kind":"sleep","label":2,"name":"n2","ms":40}]}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["order.cancel()","orders.submitAll()"]},{"label":2,"after":0,"delayMs":100,"actions":["tasks.cancelAll({ labels, unfinished })"]}],"continues":true,"unique":"finished"}',
+  },
+  // The successor still waits when it is erased, so it has no steps or children.
+  {
+    part: "workflows",
+    scenario: /unique: "(finished|replace)".*orders\.submit/s,
+    fact: /^tasks\.erase\(/,
+    older: /^start of again\S+: beside /m,
+    newer: /^(result: \d+\n)?([^:\n]*\bagain\d[^:\n]*: \(none\)\n?)+$/,
+    holds: (difference) => missed(difference) >= 0,
+    changelog: "A task with a unique key starts only when the key's former holders have ended.",
+    plan: '{"script":[{"kind":"call","label":2,"name":"child","script":[{"kind":"step","label":0,"name":"do","ms":1500}]}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["order.cancel()","orders.submit()"]},{"label":2,"after":0,"delayMs":100,"actions":["tasks.erase({ labels })"]}],"unique":"finished"}',
   },
   // A workflow that is submitted during the call outlasts its `waitMs`, so nothing is deleted.
   {
@@ -273,13 +284,13 @@ export const INTENDED: readonly Intended[] = [
     changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["orders.purge({ waiting })"]}]}',
   },
-  // The purge misses the parent but deletes its child, which no worker has started. That fails the call.
+  // The purge misses the parent but deletes its waiting child. The parent continues until it needs that child's result.
   {
     part: "short waits",
-    scenario: /shipments: "nowhere".*task\.call\(/s,
+    scenario: /task\.(call|spawn)\(/,
     fact: "tasks.purge({ labels, waiting }) during a short wait",
-    older: /^result: \d+\ntask w0 from a short wait: \(none\)$/,
-    newer: /^result: \d+\ntask w0 from a short wait: failed by the library[^\n]*$/,
+    older: /^result: \d+(\n\S+ w0\b.*: \(none\))+$/,
+    newer: /^task w0 from a short wait: failed by the library/m,
     holds: (difference) => missed(difference) === 1,
     changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
     plan: '{"script":[{"kind":"call","label":0,"name":"n0","type":"child","script":[]}],"calls":[{"label":3,"after":0,"delayMs":100,"actions":["tasks.purge({ labels, waiting })"]}],"shipments":"nowhere"}',
@@ -287,13 +298,34 @@ export const INTENDED: readonly Intended[] = [
   {
     part: "short waits",
     scenario: /await/,
-    fact: /^\w+\.cancelAll\((\{ labels \}|\{ limit \})?\) during a short wait$/,
+    fact: /^\w+\.cancelAll\((\{ (labels|limit|key) \})?\) during a short wait$/,
     older: /^task \S+ from a short wait: cancelled/m,
     newer: /^(?!.*by the library)/s,
     // With a limit, it takes another task instead.
     holds: (difference) => missed(difference) >= (difference.fact.includes("limit") ? 0 : 1),
     changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
     plan: '{"script":[{"kind":"receive","label":1,"name":"n1"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["orders.cancelAll()"]}]}',
+  },
+  // The parent waits for a message, not for the child that is cancelled, and fails when it needs that child's result.
+  {
+    part: "short waits",
+    scenario: /task\.spawn\(.*task\.receive\(/s,
+    fact: "tasks.cancelAll({ labels }) during a short wait",
+    older: /^(message w0\/\S+: (TASK_FINISHED|\(none\))\n?|task w0 from a short wait: cancelled.*\n?)+$/,
+    newer: /^(message w0\/\S+: accepted\n?|task w0 from a short wait: failed by the library.*\n?)+$/,
+    holds: ({ older }) => older.includes("TASK_FINISHED"),
+    changelog: "`wake()`, `purge()` and `cancelAll()` without `running` do not reach a poller",
+    plan: '{"script":[{"kind":"spawn","label":0,"name":"n0","type":"child","script":[],"body":[{"kind":"receive","label":1,"name":"n1","sentAfterMs":700}],"ending":"result"}],"calls":[{"label":1,"after":1,"delayMs":100,"actions":["tasks.cancelAll({ labels })"]}],"shipments":"nowhere"}',
+  },
+  // The workflow ends only after its worker's stall, so a call that follows its end finds no task left to replace.
+  {
+    part: "short waits",
+    scenario: /^(?=.*worker\.stall\(3 s\); \w+\.cancel).*unique: "replace".*after the end: orders\.submit/s,
+    fact: /^orders\.submit/,
+    older: /^(task again\S+: cancelled.*\n?)+$/,
+    newer: /^(task again\S+: done .*\n?)+$/,
+    changelog: "`cancel()` in the first 200 ms of a wait returns before the task has ended.",
+    plan: '{"script":[{"kind":"call","label":2,"name":"child","type":"child","script":[{"kind":"step","label":0,"name":"do","ms":1500}]}],"calls":[{"label":1,"after":0,"delayMs":100,"actions":["worker.stall(3 s)","tasks.cancelAll({ labels, unfinished })","orders.submitAll()"]},{"label":2,"delayMs":100,"actions":["orders.submitAll()"]}],"unique":"replace","workers":2}',
   },
   {
     part: "short waits",
