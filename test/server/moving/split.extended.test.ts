@@ -401,7 +401,7 @@ test("the scripts refuse wrong arguments and missing tools before they do anythi
 test("the manual's commands name the installed scripts, and the package includes them", () => {
   const commands = blocksIn(read("docs/operations/moving.md")).map(({ text }) => text);
   assert.deepEqual(commands.join("").match(/\S+\.(jq|sh)\b/g), [`${INSTALLED}/check.jq`, `${INSTALLED}/split.sh`]);
-  assert.ok(JSON.parse(read("package.json")).files.includes("examples/move-task-types"));
+  assert.ok(JSON.parse(read("package.json")).files.includes("examples"));
 });
 
 test("the check finds relations of finished and released tasks, and unfinished transactions", {

@@ -275,7 +275,7 @@ export const work: readonly Mutant[] = [
         text: "        const extraOps = { compare: [isUnchanged], success: [putSchedule] };",
         replacement:
           "        const request = { compare: [isUnchanged], success: [putSchedule], failure: [] };\n" +
-          "        if (!(await commitShared(this.#sessions.store, { request }, ctx))) return 'lost';\n" +
+          "        if (!(await commitShared(this.#store, { request }, ctx))) return 'lost';\n" +
           "        const extraOps = { success: [] };",
       },
     ],
