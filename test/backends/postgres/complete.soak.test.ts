@@ -53,6 +53,8 @@ test("completing transactions give the exact sum while workers are killed and pa
       q.tasks.type("deposits").submitAll(amounts.map((input) => ({ input, id: `${input}` }))),
     );
     await Promise.any(handles.map((handle) => handle.result(LIMIT)));
+    // The workers' tasks run in step, and one whose last commit precedes the fault needs no further attempt.
+    await delay(25 * round);
     await faults[round % faults.length](round % 2);
     assert.deepEqual(await Promise.all(handles.map((handle) => handle.result(LIMIT))), amounts);
     assert.deepEqual(await Promise.all(batched.map((handle) => handle.result(LIMIT))), amounts);

@@ -6,6 +6,9 @@ import { connect } from "../../../src/backends/postgres/index.ts";
 import { POSTGRES, PostgresServer } from "../../support/postgres-server.ts";
 import { missing } from "../../support/programs.ts";
 
+// The faults overlap queries on one connection on purpose, which `pg` deprecates.
+process.noDeprecation = true;
+
 const LIMIT = { timeoutMs: 240_000 };
 const ROUNDS = 2;
 const FAILING = "SELECT 1 / 0";
