@@ -1,6 +1,8 @@
 /** The dimensions that are an operator's calls on many tasks. */
-import type { KeyLimitChanges, TaskCountOptions, TaskRewindOptions } from "../../../../src/index.ts";
+import { rangeRequest } from "../../../../src/client/kv/requests.ts";
+import type { KeyLimitChanges, TaskCountOptions, TaskRewindOptions, TaskSummary } from "../../../../src/index.ts";
 import { pick } from "../../../../src/simulator/cluster/plan/pick.ts";
+import { TaskKeys } from "../../../../src/work/tasks/format/task/keys.ts";
 import { type Call, refused, rewind } from "./calls.ts";
 import { except, type Operator, UNFINISHED } from "./operator.ts";
 import { MANY } from "./plan.ts";
@@ -11,6 +13,13 @@ const METHODS: readonly Method[] = ["cancelAll", "purge", "retryFailed", "remove
 /** Long enough for the tasks that workers had claimed before a pause to start. */
 const CLAIMED_MS = 3_000;
 
+/** A task that is already being cancelled, as after its parent's rewind, is unfinished but does not count again. */
+async function withoutCancellation({ observer }: Operator, type: TypeName, tasks: readonly TaskSummary[]) {
+  const keys = new TaskKeys(`task/${type}//`);
+  const found = await Promise.all(tasks.map(({ id }) => observer.store.range(rangeRequest(keys.cancellation(id)))));
+  return tasks.filter((_, at) => found[at]?.kvs.length === 0);
+}
+
 /** Makes a bulk call, and checks the number that it returns. */
 async function change(operator: Operator, type: TypeName, method: Method, filter: TaskCountOptions): Promise<boolean> {
   const { trial, client } = operator;
@@ -18,6 +27,7 @@ async function change(operator: Operator, type: TypeName, method: Method, filter
   const [before, start] = [await operator.list(selection, [type]), trial.now];
   if (method === "retryFailed") for (const task of before) operator.repair(task);
   const all = await operator.list({}, [type]);
+  const uncancelled = method === "cancelAll" ? await withoutCancellation(operator, type, before) : before;
   const choice = method === "retryFailed" && operator.checkpointChoice();
   const count = await client.types[type]
     [method]({ ...filter, ...choice } as never)
@@ -35,7 +45,7 @@ async function change(operator: Operator, type: TypeName, method: Method, filter
     const changed = before.filter(({ id, state }) => after.get(id) !== state).length;
     // A cancellation does not count the children of selected parents, and takes the running workflows that only back off.
     const roots = before.filter(({ id }) => !id.includes(":call:"));
-    const fewest = Math.max(roots.length, Math.min(1, before.length));
+    const fewest = Math.max(roots.length, Math.min(1, uncancelled.length));
     const addsBackoffs = selection.stage === undefined && ![selection.state].flat().includes("running");
     const mayBackOff = all.filter(({ state }) => addsBackoffs && state === "running");
     const isTrue =
