@@ -128,9 +128,9 @@ async function promoteKeyEarly(operator: Operator): Promise<void> {
 
 async function setProducerOption(operator: Operator): Promise<void> {
   await suffer(operator, {
-    change: { producer: { attempts: 1 } },
+    change: { producer: { attempts: 5 } },
     codes: ["QUORATE_SETTINGS_DIFFER"],
-    names: new RegExp(`(?=.*attempts)(?=.*\\b1\\b)(?=.*\\b${operator.config.options.attempts}\\b)`),
+    names: new RegExp(`(?=.*attempts)(?=.*\\b5\\b)(?=.*\\b${operator.config.options.attempts}\\b)`),
     correction: { producer: {} },
   });
 }
