@@ -343,7 +343,7 @@ export const steps: readonly Mutant[] = [
     patches: [
       {
         file: "src/work/tasks/run/steps/step-retries.ts",
-        text: "runner.replay.isBehind ? started.startedAt : undefined",
+        text: "starting !== null || call.wasHeld || runner.replay.isBehind ? started.startedAt : undefined",
         replacement: "undefined",
       },
     ],
