@@ -72,10 +72,11 @@ export const coordinator: readonly Mutant[] = [
     },
   ),
   mutant(
-    "lost sessions",
+    "busy transfers",
     "own-transaction-swept",
     "A process mistakes its own in-flight transactions for abandoned ones, and aborts their branches.",
     textbook,
+    { file: recovery, text: "if (this.#context.isInFlight(name) || (await", replacement: "if ((await" },
     { file: recovery, text: " || this.#context.isInFlight(name)) return;", replacement: ") return;" },
   ),
   mutant(
