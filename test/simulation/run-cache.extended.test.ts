@@ -19,7 +19,9 @@ const EVENTS = [
 test("cached runs violate no guarantee of durable steps", async (t) => {
   const failures = [];
   const counts = new Map(EVENTS.map((event) => [event, 0]));
-  for (let seed = 1; seed <= 16; seed++) {
+  // What a seed reaches changes with the sources, so further seeds run until each event has occurred.
+  const lacksEvent = () => counts.values().some((count) => count === 0);
+  for (let seed = 1; seed <= 16 || (seed <= 64 && lacksEvent()); seed++) {
     const plan = planOf(seed, "raft", "steps");
     const steps = {
       ...plan.recipes.steps,
