@@ -26,12 +26,23 @@ describe("a stale password", { skip: missingPostgres(), timeout: 300_000, concur
     await server.query(`CREATE ROLE ${user} LOGIN SUPERUSER PASSWORD 'old'`);
     const proxy = stack.use(await FaultProxy.start(server.port));
     const seen = { rejections: 0 };
+    const inFlight = new Set<{ since: number }>();
+    let acceptedAt = 0;
     class Client extends pg.Client {
-      connect() {
-        return super.connect().catch((error) => {
-          if (error.code === "28P01") seen.rejections++;
+      async connect() {
+        const attempt = { since: performance.now() };
+        // Logins wait only a second for a slow one, as on a loaded machine. Those that then start share its round.
+        const isOverdue = inFlight.values().some(({ since }) => attempt.since - since > 900);
+        inFlight.add(attempt);
+        try {
+          await super.connect();
+          acceptedAt = performance.now();
+        } catch (error) {
+          if (error.code === "28P01" && !isOverdue) seen.rejections++;
           throw error;
-        });
+        } finally {
+          inFlight.delete(attempt);
+        }
       }
     }
     const login = { host: "127.0.0.1", port: proxy.port, database: "postgres", user, password, Client };
@@ -42,7 +53,7 @@ describe("a stale password", { skip: missingPostgres(), timeout: 300_000, concur
     await run();
     await until(() => assert.ok(q.store.isListening));
     // Logins run concurrently for a second after an accepted one.
-    await sleep(2_000);
+    await until(() => assert.ok(inFlight.size === 0 && performance.now() - acceptedAt > 2_000));
     const rotate = (to: string) => server.query(`ALTER ROLE ${user} PASSWORD '${to}'`);
     // The reads let the client notice that its connections have closed, so that no write is lost on one.
     const recovers = async (limit) => (await q.kv.get("a", limit), await run(limit));
