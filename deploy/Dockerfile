@@ -1,4 +1,4 @@
-# Build from the root of the checkout: docker build -f deploy/Dockerfile -t quorate:0.14.0 .
+# Build from the root of the checkout: docker build -f deploy/Dockerfile -t quorate:0.15.0 .
 ARG NODE_IMAGE=node:26.15.1-bookworm-slim
 
 FROM ${NODE_IMAGE} AS build
