@@ -40,6 +40,7 @@ export const V0_10 = ["fabe68fa"] as const;
 export const V0_11 = ["f562a48c5"] as const;
 export const V0_12 = ["d0f04a6f8"] as const;
 export const V0_13 = ["772669b3a"] as const;
+export const V0_14 = ["a5e93b43d"] as const;
 const RELEASES: readonly string[] = [
   V0_1,
   V0_2,
@@ -54,6 +55,7 @@ const RELEASES: readonly string[] = [
   V0_11,
   V0_12,
   V0_13,
+  V0_14,
 ].flat();
 /** The release whose documented programs must run, and whose processes must run beside current ones. */
 export const LATEST: string = RELEASES.at(-1) as string;

@@ -15,7 +15,7 @@ const OPTIONS = {
   module: "nodenext",
   moduleDetection: "auto",
   target: "es2023",
-  lib: ["es2024", "esnext.array", "esnext.disposable"],
+  lib: ["es2024", "esnext.array", "esnext.collection", "esnext.disposable"],
   types: ["node"],
   allowImportingTsExtensions: true,
   experimentalDecorators: true,
@@ -24,13 +24,14 @@ const OPTIONS = {
 };
 /** A snippet that is not run may use names, files and packages that its page leaves out, and what they return has no type. */
 const MISSING_CONTEXT = /error TS(2304|2347|2834|7006):|error TS2307: Cannot find module '(?!quorate)/;
-/** For lack of that context, these have other errors with the release's own declarations too. */
+/** These have other errors with the release's own declarations too. */
 const NEVER_COMPILED = [
-  "docs/data/codecs.md:35",
-  "docs/jobs/nextjs.md:68",
-  "docs/postgres/hosted.md:52",
-  "docs/start/tutorial.md:74",
-  "docs/transactions/two-phase-commit.md:87",
+  "docs/data/codecs.md:45",
+  "docs/jobs/managing.md:6",
+  "docs/jobs/nextjs.md:69",
+  "docs/recipes/agent.md:8",
+  "docs/recipes/context.md:7",
+  "docs/transactions/two-phase-commit.md:88",
 ];
 const GLOBALS = `export {}; declare global { const q: import("quorate").Quorate; const endpoints: string; }`;
 

@@ -1,4 +1,4 @@
-/** Clients of the latest release and current ones share the relays of `tx.submit`, while the schema is upgraded. */
+/** Clients of the latest release and current ones share the relays of `tx.submit`, also during an upgrade of the schema. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import * as current from "../../../src/backends/postgres/index.ts";
@@ -49,12 +49,13 @@ test(`a rolling upgrade from ${LATEST} applies each pending relay once, in order
   };
 
   const old = await connect(await importLatest("./postgres"));
+  const releasedVersion = await version();
   const { id } = schemaNamed("quorate");
   await server.query(`CREATE ROLE app LOGIN; GRANT USAGE ON SCHEMA ${id} TO app;
       ${["TABLES", "SEQUENCES"].map((kind) => `GRANT ALL ON ALL ${kind} IN SCHEMA ${id} TO app;`).join("")}`);
   const unprivileged = await connect(current, server.connectionString.replace(/\/\/\w+@/, "//app@"));
   await submit(old, unprivileged);
-  assert.equal(await version(), SCHEMA_VERSION - 1);
+  assert.equal(await version(), releasedVersion);
 
   // The upgrade does not wait for a transaction that has inserted into the inbox.
   const commit = await begin(old);

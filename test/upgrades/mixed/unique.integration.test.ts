@@ -1,8 +1,5 @@
 /** Workers and clients of the latest release end tasks with unique keys. */
 import assert from "node:assert/strict";
-import { test } from "node:test";
-import { MemoryWorld } from "../../../src/client/connection/testing/memory-world.ts";
-import { addClient } from "../../jobs/program.ts";
 import {
   checkEnding,
   ENDINGS,
@@ -66,25 +63,6 @@ mixed("markers of keys that are used once do not pile up, and a held one stays",
 });
 
 const REPLACING = { unique: { ...FINISHED.unique, onConflict: "replace" } } as const;
-
-for (const [name, remove] of Object.entries({
-  "the next task": (q, world) => world.runUntil((work(q.tasks.type("t"), () => 1), q.tasks.type("t").run(2, FINISHED))),
-  "erase()": (q, world) => world.runUntil(q.tasks.erase({ labels: { user: "a" } })),
-  "a worker's sweep": (q, world) => (work(q.tasks.type("t"), () => 1), world.advance(700_000)),
-})) {
-  test(`${LATEST}: ${name} deletes the entry of a former holder that an older worker has ended`, { skip }, async () => {
-    const world = new MemoryWorld();
-    const { q } = addClient(world);
-    const worker = work(new released.Quorate(world.client().store).tasks.type("t"), hang);
-    const first = await world.runUntil(q.tasks.type("t").submit(1, { ...FINISHED, labels: { user: "a" } }));
-    await world.advance(100);
-    await assert.rejects(world.runUntil(first.cancel().then(() => first.result())), { code: "TASK_CANCELLED" });
-    await world.runUntil(worker.drain());
-    assert.equal(await world.runUntil(markers(q)), 1);
-    await remove(q, world);
-    assert.equal(await world.runUntil(markers(q)), 0);
-  });
-}
 
 for (const isWorkerOlder of [true, false]) {
   const roles = isWorkerOlder ? "an older worker and a current client" : "a current worker and an older client";

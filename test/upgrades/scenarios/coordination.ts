@@ -4,7 +4,7 @@ import { rangeRequest } from "../../../src/client/kv/requests.ts";
 import type { Quorate } from "../../../src/index.ts";
 import { eventually } from "../../support/eventually.ts";
 import { temporaryDirectory } from "../releases.ts";
-import { collect, HOUR_MS, type Scenario, WAIT } from "./scenario.ts";
+import { collect, HOUR_MS, type Scenario, until, WAIT } from "./scenario.ts";
 
 const ALL_BYTES = Uint8Array.from({ length: 256 }, (_, byte) => byte);
 
@@ -12,6 +12,8 @@ async function leasesUnder(q: Quorate, prefix: string): Promise<bigint[]> {
   const entries = await collect(q.kv.range({ prefix }));
   return [...new Set(entries.flatMap(({ lease }) => (lease ? [lease] : [])))];
 }
+
+const waitersOf = (q, name) => collect(q.kv.range({ prefix: `rate/${name}//waiter/` }));
 
 export const coordination: Readonly<Record<string, Scenario>> = {
   values: {
@@ -102,6 +104,23 @@ export const coordination: Readonly<Record<string, Scenario>> = {
       assert.equal((await limiter.status()).paused, hasLeases);
       await limiter.resume();
       assert.equal((await limiter.status()).remaining, hasLeases ? 3 : 10);
+    },
+  },
+  /** A waiter with a large cost is ahead of later calls until its session has expired. */
+  "rate-limiter-waiter": {
+    async write({ q, name }) {
+      const limiter = q.rateLimiter(name, { limit: 10, windowMs: HOUR_MS });
+      await limiter.acquire({ cost: 7 });
+      // The call ends with the client's connection.
+      limiter.acquire({ cost: 5 }).catch(() => undefined);
+      await until("the call waits", async () => assert.equal((await waitersOf(q, name)).length, 1));
+    },
+    async resume({ q, name, hasLeases }) {
+      const limiter = q.rateLimiter(name, { limit: 10, windowMs: HOUR_MS });
+      const ahead = await waitersOf(q, name);
+      await limiter.acquire({ cost: 2, ...WAIT });
+      for (const { key } of ahead) assert.equal(await q.kv.count({ prefix: key }), 0, "the call has passed a waiter");
+      assert.equal((await limiter.status()).remaining, hasLeases ? 1 : 8);
     },
   },
   "per-writer-counter": {

@@ -206,19 +206,3 @@ export function scenarioOf(seed: number): Scenario {
     limited: clients.filter(() => random.below(2) === 0),
   };
 }
-
-/**
- * Returns the activities that begin on a holder's client just as its write `number` is due to end, if its first write has a
- * fault. Whether they precede that write can depend on the round trip that stops the first one.
- */
-export function tiesWithWrite({ script, latenciesMs = {} }: Scenario, number: number): Activity[] {
-  return script.flatMap(({ fault, isSteady, client = 0, atMs = 0, forMs = 0, count = 1 }) => {
-    if (fault === undefined || !isSteady) return [];
-    const roundTripMs = 2 * (latenciesMs[client] ?? 1);
-    // One each for the session, the acquisition and stopping the first write.
-    const dueMs = atMs + ((number - 1) * forMs) / count + (number + 3) * roundTripMs;
-    return script.filter(
-      (other) => (other.client ?? 0) === client && Math.abs((other.atMs ?? 0) - dueMs) <= JITTER_MS + roundTripMs,
-    );
-  });
-}
