@@ -22,14 +22,13 @@ const SCENARIOS = {
   async "backoff, snooze, failure and retry"({ type, wait, library }) {
     let runs = 0;
     const handler = async (_, { checkpoint, progress }) => {
-      // A failed task would keep any other checkpoint; see `mixed/checkpoints.integration.test.ts`.
-      await checkpoint(++runs === 4 ? null : runs).then(() => progress(runs));
+      await checkpoint(++runs).then(() => progress(runs));
       return runs === 2 ? library.snooze(500) : runs < 5 ? await fail("no") : runs;
     };
     const job = type(handler, { attempts: 3, retry: (attempt) => (attempt === 1 ? 500 : 0) });
     job.start().on("failed", () => undefined);
     const task = await job.submit("x".repeat(5_000), { id: "a", priority: 2 });
-    await wait().then(() => task.retry());
+    await wait().then(() => task.retry({ keepCheckpoint: true }));
   },
   async "dependencies that succeed, fail and are delayed"({ type, wait }) {
     const job = type((input) => (input === "bad" ? fail("no") : input));
@@ -121,8 +120,7 @@ function masked(write) {
   return write
     .replace(/[\da-f]{14}[\da-z]{13}/g, "<ID>")
     .replace(/\b[\da-f]{12}\//g, "<time>/")
-    .replace(/( leased [\da-f]+\.\d+)\.s\w+$/, "$1") // The hash of the settings.
-    .replace(/ leased [\da-f]{12,16}\.\d+$/, " leased <worker>")
+    .replace(/ leased [\da-f]{12,16}\.\d+(\.s\w+)?$/, " leased <worker>$1")
     .replace(/\b\d{12,13}\b/g, "0")
     .replace(/x{100,}/g, (run) => `<${run.length} bytes>`);
 }

@@ -1,4 +1,4 @@
-/** The steps that a child and a member share with other submissions, and that 0.13 leaves out. */
+/** The steps that a child and a member share with other submissions. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { CURRENT } from "../releases.ts";

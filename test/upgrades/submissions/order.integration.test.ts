@@ -32,10 +32,8 @@ function programOf(seed) {
         { after: [{ type: "job", id: "other" }] },
         { debounce: { key, windowMs: 1_000 } },
         { debounce: { key, windowMs: 1_000, collect: { maxItems: 3 } } },
-        // In 0.13, a replacement falls behind the other unique keys that share its read.
-        {
-          unique: seed % 3 === 0 ? { key: "a", until: "finished", onConflict: "replace" } : { key, until: "finished" },
-        },
+        { unique: { key, until: "finished" } },
+        { unique: { key, until: "finished", onConflict: "replace" } },
       ]);
     };
     const list = (options) => Array.from({ length: 1 + random.below(4) }, () => ({ input: [calls++], ...options() }));

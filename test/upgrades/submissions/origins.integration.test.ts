@@ -138,17 +138,6 @@ const ORIGINS = {
   },
 };
 
-/** A relay reads its key's mark, which delays its write by a millisecond, so the worker's times are rounded to 50 ms. */
-function withRoundedTimes({ requests, ...rest }) {
-  const rounded = (ms) => Math.floor(ms / 50);
-  const round = (request) =>
-    request
-      .replace(/\b0c5e[\da-f]{10}/g, (stamp) => `<${rounded(Number.parseInt(stamp, 16) / 2_048)}>`)
-      .replace(/\b018b[\da-f]{8}\b/g, (time) => `<${rounded(Number.parseInt(time, 16))}>`)
-      .replace(/\b170000\d{7}\b/g, (ms) => `<${rounded(Number(ms))}>`);
-  return { ...rest, requests: requests.map((request) => (request.startsWith("worker") ? round(request) : request)) };
-}
-
 for (const [origin, submit] of Object.entries(ORIGINS)) {
   test(`${origin}: the same requests, spans and warnings as ${LATEST}`, { skip: missingHistory(LATEST) }, async () => {
     const [released, current] = await loadVersions();
@@ -159,14 +148,11 @@ for (const [origin, submit] of Object.entries(ORIGINS)) {
         );
         return submit({ ...parts, job, worked, administered });
       };
-      // The release does not mark a child's type, and gives members no span; see `children.integration.test.ts`.
-      if (origin === "a child" && type === "encryption") continue;
-      for (const isTraced of type === "a plain type" && origin !== "a member" ? [false, true] : [false]) {
-        const normalize = origin === "a relay" ? withRoundedTimes : (recording) => recording;
-        const expected = normalize(await record(released, program, { isTraced }));
+      for (const isTraced of type === "a plain type" ? [false, true] : [false]) {
+        const expected = await record(released, program, { isTraced });
         assert.ok(expected.requests.some((request) => request.includes('"key":"task/job//')));
         assert.deepEqual(
-          { type, isTraced, ...normalize(await record(current, program, { isTraced })) },
+          { type, isTraced, ...(await record(current, program, { isTraced })) },
           { type, isTraced, ...expected },
         );
       }

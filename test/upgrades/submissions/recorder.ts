@@ -18,19 +18,9 @@ export async function loadVersion(root) {
   };
 }
 
-/** Leaves out the defaults, the numbers of leases and revisions, and the former holders, retry permits and relays' marks, which 0.13 lacks. */
+/** Leaves out the defaults, and the numbers of leases and revisions. */
 function comparable(name, value) {
   if (typeof value === "bigint" || name.endsWith("Revision")) return value > 0 || undefined;
-  // For `replacedBy`, the ending of a replaced task reads its entry, where 0.13 reads the marker.
-  if (
-    name === "success" &&
-    value.length === 1 &&
-    value[0].type === "range" &&
-    /\/\/unique\/(?!passed)/.test(value[0].request.key)
-  )
-    return "the read of a unique key";
-  if (Array.isArray(value))
-    return value.filter((op) => !/\/\/unique\/(former|retry|passed)\//.test(op.request?.key ?? op.key));
   return value === "" || value === false ? undefined : value;
 }
 
@@ -95,8 +85,6 @@ export async function record(library, program, { isTraced = false } = {}) {
   const masked = (text) =>
     text
       .replace(/00-[\da-f]{32}-([\da-f]{16})-01/g, (_, id) => `<${names.get(id)}>`)
-      .replace(/,\\"notBefore\\":\d+/g, "") // 0.13 lacks this field of a collected task.
-      .replace(/([\da-f]{12}\.\d+)\.s\w+/g, "$1") // The hash of the settings.
       .replace(/[\w+/]{200,}=*/g, (run) => `<${run.length} bytes>`)
       .replace(/(:[\da-f]{8}):[\w+/=-]{30,}/g, "$1:<ciphertext>");
   return {

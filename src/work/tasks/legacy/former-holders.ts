@@ -1,4 +1,4 @@
-/** Release 0.13 neither reads nor deletes the entries of a unique key's former holders (`../format/unique-marker.ts`). */
+/** Release 0.13 has neither written nor deleted the entries of a unique key's former holders (`../format/unique-marker.ts`). */
 
 import { hasCode, type OperationContext } from "../../../client/context/operation-context.ts";
 import { getPrefixOp, readNamed } from "../../../client/kv/multi-read.ts";
@@ -14,11 +14,11 @@ import type { TaskTypeContext } from "../store/type-context.ts";
 const TYPES_PER_READ = 64;
 
 /**
- * Returns `awaits` for the successor of a holder, so that a worker of 0.13 still waits for cleanup steps.
- * A holder without steps has none, but may itself still wait.
+ * Returns `awaits` for the successor of a holder. A task that 0.13 has replaced has no entry, so only this field names it.
+ * A holder with steps has started, and so has already waited for that task.
  */
-export function awaitedAfter(id: string, holder: OpenRecord): string | undefined {
-  return holder.hasSteps ? id : holder.unique?.awaits;
+export function awaitedAfter(holder: OpenRecord): string | undefined {
+  return holder.hasSteps ? undefined : holder.unique?.awaits;
 }
 
 /**

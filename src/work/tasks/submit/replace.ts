@@ -12,6 +12,6 @@ export function planReplacement(
   { key, value, modRevision }: KeyValue,
 ): { readonly fields: Pick<UniqueKey, "replaces" | "awaits">; readonly compare: readonly Compare[] } {
   const record = decodeRecord(key, value);
-  const awaits = record.state === "open" ? awaitedAfter(id, record) : undefined;
+  const awaits = record.state === "open" ? awaitedAfter(record) : undefined;
   return { fields: { replaces: id, awaits }, compare: [comparison(key, { modRevision })] };
 }
