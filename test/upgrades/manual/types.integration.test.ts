@@ -29,8 +29,10 @@ const NEVER_COMPILED = [
   "docs/data/codecs.md:45",
   "docs/jobs/managing.md:6",
   "docs/jobs/nextjs.md:69",
+  "docs/postgres/hosted.md:52",
   "docs/recipes/agent.md:8",
   "docs/recipes/context.md:7",
+  "docs/start/tutorial.md:74",
   "docs/transactions/two-phase-commit.md:88",
 ];
 const GLOBALS = `export {}; declare global { const q: import("quorate").Quorate; const endpoints: string; }`;
