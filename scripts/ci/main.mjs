@@ -15,7 +15,7 @@ import { changedJobs, mostUrgentFirst, needsOwnChange } from "./priority.mjs";
 import { CHECK_IDS, PACKAGE_ID, Sections } from "./sections.mjs";
 
 const REST_MINUTES = 30;
-const USAGE = `.ci/run              the gate: static checks, npm test, the package, PostgreSQL, etcd, and the other backends that have changed
+const USAGE = `.ci/run              the gate: npm test, static checks, the package, PostgreSQL, etcd, and the other backends that have changed
   --checks           only the gate's static checks, which include the API reference and the site
   --release          the tests of a release: the gate with every backend, and most .extended and .browser files
   --rest             tests outside the gate: first those of changed folders, then those whose last pass is oldest
@@ -59,11 +59,10 @@ else await runAll();
 function idsInOrder() {
   if (options.checks) return CHECK_IDS;
   // `.ci/run` gives these files to `npm test`, before it starts this program for the others.
-  const isEarly = ({ stage, path }) =>
-    options.run === "gate" && options.parts === 1 && suiteOf(stage, path) === "quick";
+  const isEarly = ({ stage, path }) => hasGate && options.parts === 1 && suiteOf(stage, path) === "quick";
   const idsOf = (list) => order(list).map(({ id }) => id);
   const [early, late] = [idsOf(jobs.filter(isEarly)), idsOf(jobs.filter((job) => !isEarly(job)))];
-  return hasChecks ? [...CHECK_IDS, ...early, PACKAGE_ID, ...late] : late;
+  return hasChecks ? [...early, ...CHECK_IDS, PACKAGE_ID, ...late] : late;
 }
 
 async function runAll() {

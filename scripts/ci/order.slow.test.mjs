@@ -26,30 +26,38 @@ function list(program, ...args) {
     .split("\n");
 }
 
-test("the gate lists the static checks, then the files of npm test, then the package", () => {
+test("the gate lists the files of npm test, then the static checks, then the package", () => {
   const ids = list("scripts/ci/main.mjs");
-  assert.deepEqual(ids.slice(0, CHECK_IDS.length), CHECK_IDS);
-  assert.deepEqual(new Set(ids.slice(CHECK_IDS.length, ids.indexOf(PACKAGE_ID))), new Set(list("scripts/test.mjs")));
+  const firstCheck = ids.indexOf(CHECK_IDS[0]);
+  assert.deepEqual(new Set(ids.slice(0, firstCheck)), new Set(list("scripts/test.mjs")));
+  assert.deepEqual(ids.slice(firstCheck, ids.indexOf(PACKAGE_ID)), CHECK_IDS);
 });
 
-test("the gate's steps resume from each other, and a failed check keeps npm test from starting", (t) => {
+test("the gate and a release run npm test before they install anything, and resume only if it has passed", (t) => {
   // Programs that only record their arguments.
-  const record =
-    '#!/bin/sh\necho "$(basename "$0") $*" >>calls\ncase "$*" in *--checks*) exit "$CHECKS_EXIT" ;; esac\n';
-  const { cwd, write } = directory(t, { "bin/node": record, "bin/npm": record, "test/support/install-debian.sh": "" });
+  const record = '#!/bin/sh\necho "$(basename "$0") $*" >>calls\n[ "$1" != test ] || exit "$TEST_EXIT"\n';
+  const programs = ["bin/node", "bin/npm", "test/support/install-debian.sh"];
+  const { cwd, write } = directory(t, Object.fromEntries(programs.map((path) => [path, record])));
   cpSync(join(root, ".ci/run"), join(cwd, ".ci/run"));
   const steps = (exit, ...args) => {
     write("calls", "");
-    const env = { PATH: join(cwd, "bin") + delimiter + process.env.PATH, CHECKS_EXIT: String(exit) };
+    const env = { PATH: join(cwd, "bin") + delimiter + process.env.PATH, TEST_EXIT: String(exit) };
     assert.equal(spawnSync(join(cwd, ".ci/run"), args, { env }).status, exit);
-    return readFileSync(join(cwd, "calls"), "utf8").match(/^(npm test|node scripts\/ci).*/gm);
+    return readFileSync(join(cwd, "calls"), "utf8").match(/^(?!.*--version).+/gm);
   };
-  assert.deepEqual(steps(0), [
-    "node scripts/ci/main.mjs --checks",
-    "npm test -- --no-skips --results test-results/gate.jsonl --resume",
-    "node scripts/ci/main.mjs --resume",
-  ]);
-  assert.deepEqual(steps(1, "--resume"), ["node scripts/ci/main.mjs --checks --resume"]);
+  for (const [run, options, laterOptions] of [
+    ["gate", [], "--resume"],
+    ["release", ["--release"], "--release --resume"],
+  ]) {
+    const [first, ...later] = steps(0, ...options);
+    assert.equal(first, `npm test -- --no-skips --results test-results/${run}.jsonl`);
+    // Only root on Debian installs packages before these.
+    assert.deepEqual(later.slice(-2), [
+      "node scripts/setup.mjs --with-site",
+      `node scripts/ci/main.mjs ${laterOptions}`,
+    ]);
+  }
+  assert.deepEqual(steps(1, "--resume"), ["npm test -- --no-skips --results test-results/gate.jsonl --resume"]);
 });
 
 test("after a failed check no other starts, and a resumed run repeats none that has passed", async () => {

@@ -7,7 +7,8 @@ import { delimiter, dirname, join } from "node:path";
 import { test } from "node:test";
 import { pathToFileURL } from "node:url";
 import { deadLinks, filesIn } from "./check-manual.mjs";
-import { packedBy, withPlainPaths } from "./manual.mjs";
+import { withPlainPaths } from "./manual.mjs";
+import { packedBy } from "./packed-files.mjs";
 import { manifest, requireTool, root } from "./project.mjs";
 
 const TARBALL = "quorate-1.2.3.tgz";

@@ -2,12 +2,11 @@
 // the pages.
 import { globSync, readFileSync, writeFileSync } from "node:fs";
 import { join, posix, sep } from "node:path";
+import { packedBy } from "./packed-files.mjs";
 import { requireTool } from "./project.mjs";
 
 const { fromMarkdown } = requireTool("mdast-util-from-markdown");
 
-/** npm packs these whether or not `files` lists them. */
-const ALWAYS_PACKED = ["LICENSE", "README.md", "package.json"];
 const SECTION_BY_FOLDER = {
   ".": "Overview",
   docs: "Index",
@@ -34,20 +33,6 @@ export function rewriteManual(directory) {
     "Start with README.md. The links below are relative to this file. Where a page gives a path that is not in the package, it refers to Quorate's repository.",
   ];
   writeFileSync(join(directory, "llms.txt"), `${[...introduction, ...sectionsOf(pages)].join("\n\n")}\n`);
-}
-
-/**
- * Returns a function that tells whether a path is in the package.
- * @param {readonly string[]} files the entries of `files` in package.json. The last one that matches decides.
- */
-export function packedBy(files) {
-  return (path) => {
-    const entry = [...files, ...ALWAYS_PACKED].findLast((entry) => {
-      const glob = entry.replace(/^!|\/$/g, "");
-      return posix.matchesGlob(path, glob) || posix.matchesGlob(path, `${glob}/**`);
-    });
-    return entry !== undefined && !entry.startsWith("!");
-  };
 }
 
 /**

@@ -4,7 +4,7 @@ import { globSync } from "node:fs";
 import { posix } from "node:path";
 import { test } from "node:test";
 import manifest from "../../package.json" with { type: "json" };
-import { packedBy } from "../../scripts/package/manual.mjs";
+import { packedBy } from "../../scripts/package/packed-files.mjs";
 import { manual, read, root } from "./page.ts";
 
 const isPacked = packedBy(manifest.files);
