@@ -44,6 +44,10 @@ jobs:
       - uses: mamba-org/setup-micromamba@v3
         with:
           init-shell: none
+      - name: Install the Python of .python-version
+        run: |
+          micromamba create -qy -p /opt/python --override-channels -c conda-forge "python=$(cat .python-version)"
+          echo /opt/python/bin >>"$GITHUB_PATH"
       - name: Run the tests
         shell: bash
         env:
@@ -77,7 +81,11 @@ jobs:
       - uses: actions/setup-node@v7
         with:
           node-version: 26
+      # Before the packing, which installs tools/.
+      - name: Run the quick suite
+        run: npm test --script-shell=bash
       - name: Pack the package, and install it in a new project
+        if: ${{ !cancelled() }}
         run: |
           mkdir "$RUNNER_TEMP/app"
           npm pack --pack-destination "$RUNNER_TEMP/app"
@@ -85,9 +93,7 @@ jobs:
           npm init --yes
           npm install ./quorate-*.tgz
       - name: Run the tour
+        if: ${{ !cancelled() }}
         env:
           QUORATE_TEST_PACKAGE: ${{ runner.temp }}/app/node_modules/quorate
         run: node --test test/integrations/platforms/native.extended.test.ts
-      - name: Run the quick suite
-        if: ${{ !cancelled() }}
-        run: npm test --script-shell=bash

@@ -1,4 +1,4 @@
-"""Runs and submits the task type "words" with the standard library. See docs/jobs/http-workers.md.
+"""Runs and submits the task type "words" with the standard library of Python 3.15. See docs/jobs/http-workers.md.
 
     SECRETS='{"default": "..."}' python3 words.py serve PORT
     API_TOKEN=... python3 words.py submit TYPE_URL ID '{"text": "one two", "seconds": 5}'

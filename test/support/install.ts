@@ -7,13 +7,13 @@ import { createHash } from "node:crypto";
 import { existsSync, globSync, mkdirSync, readFileSync } from "node:fs";
 import { homedir } from "node:os";
 import { join } from "node:path";
-import { INSTALL_TIMEOUT_MS, type Program, provide } from "./programs.ts";
+import { INSTALL_TIMEOUT_MS, type Program, PYTHON, provide } from "./programs.ts";
 
 const CACHE = process.env["QUORATE_TEST_CACHE"] ?? join(homedir(), ".cache", "quorate-tests");
 /** The system packages that a tool's installations need, in order to be installed or to run. */
 const PREREQUISITES: Readonly<Record<string, Program>> = {
   mvn: { name: "Maven and a JDK", package: "maven default-jdk-headless", probe: ["which", "mvn", "javac"] },
-  python3: { name: "Python's venv", package: "python3-venv", probe: ["python3", "-c", "import ensurepip"] },
+  python3: PYTHON,
   debootstrap: { name: "debootstrap", package: "debootstrap", probe: ["which", "debootstrap"] },
 };
 

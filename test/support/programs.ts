@@ -38,6 +38,11 @@ export const ETCDCTL: Program = { name: "etcdctl", package: "etcd-client", probe
 export const H2LOAD: Program = { name: "h2load", package: "nghttp2-client", probe: ["h2load", "--version"] };
 export const HAPROXY: Program = { name: "haproxy", package: "haproxy", probe: ["haproxy", "-v"] };
 export const NGINX: Program = { name: "nginx", package: "nginx", probe: ["nginx", "-v"] };
+export const PYTHON: Program = {
+  name: "python3",
+  advice: "put Python 3.15 or newer first on PATH",
+  probe: ["python3", "-c", "import ensurepip, sys; assert sys.version_info >= (3, 15), sys.version"],
+};
 /** Uses the system Python, because Debian's package installs the module only for that interpreter. */
 export const PYTHON_ETCD3: Program = {
   name: "python3-etcd3",

@@ -5,9 +5,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { setTimeout as sleep } from "node:timers/promises";
 import { freePort } from "../../support/ports.ts";
-import { missing, NGINX } from "../../support/programs.ts";
+import { missing, NGINX, PYTHON } from "../../support/programs.ts";
 import { directory, endpoint, outage, secrets, serve, until } from "./handler-fixture.ts";
-import { EXAMPLES, PYTHON, service } from "./languages-fixture.ts";
+import { EXAMPLES, service } from "./languages-fixture.ts";
 
 const skip = missing(NGINX);
 

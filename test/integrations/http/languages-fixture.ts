@@ -4,7 +4,6 @@ import { once } from "node:events";
 import { join } from "node:path";
 
 export const EXAMPLES = join(import.meta.dirname, "../../../examples/languages");
-export const PYTHON = { name: "python3", package: "python3", probe: ["python3", "--version"] };
 
 /** Runs a program until the test ends. `kill` sends it SIGKILL, and `start` runs it again. */
 export function service(t, [file, ...args], env) {

@@ -4,9 +4,9 @@ import { join } from "node:path";
 import { test } from "node:test";
 import { taskApi } from "../../../src/integrations/http/index.ts";
 import { freePort } from "../../support/ports.ts";
-import { INSTALL_TIMEOUT_MS, missing, output } from "../../support/programs.ts";
+import { INSTALL_TIMEOUT_MS, missing, output, PYTHON } from "../../support/programs.ts";
 import { directory, listen, outage, q, secrets, serve } from "./handler-fixture.ts";
-import { EXAMPLES, PYTHON, service } from "./languages-fixture.ts";
+import { EXAMPLES, service } from "./languages-fixture.ts";
 
 const GO = { name: "go", advice: "install Go 1.27", probe: ["go", "version"] };
 const API_TOKEN = "a-token-for-the-tests-of-the-examples";

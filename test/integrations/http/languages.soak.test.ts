@@ -10,8 +10,8 @@ import { taskApi } from "../../../src/integrations/http/index.ts";
 import { ClusterUnderTest } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freePort } from "../../support/ports.ts";
-import { missing } from "../../support/programs.ts";
-import { EXAMPLES, PYTHON, service } from "./languages-fixture.ts";
+import { missing, PYTHON } from "../../support/programs.ts";
+import { EXAMPLES, service } from "./languages-fixture.ts";
 
 const [ROUNDS, TASKS_PER_ROUND] = [8, 125];
 const secrets = "a secret for the tests";
