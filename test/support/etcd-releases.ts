@@ -51,9 +51,9 @@ function built(version: string): EtcdRelease {
 
 export const ETCD_RELEASES: Readonly<Record<EtcdVersion, EtcdRelease>> = {
   "3.4": { program: ETCD, server: "etcd", tool: ["etcdctl"] },
-  "3.5": built("3.5.36"),
-  "3.6": built("3.6.17"),
-  "3.7": built("3.7.4"),
+  "3.5": built("3.5.37"),
+  "3.6": built("3.6.18"),
+  "3.7": built("3.7.5"),
 };
 
 export const ETCD_VERSIONS = Object.keys(ETCD_RELEASES) as readonly EtcdVersion[];

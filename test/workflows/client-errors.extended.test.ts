@@ -16,9 +16,9 @@ import { storedUnder } from "./store-faults.ts";
 const CLIENTS = fromNpm("API clients", [
   "axios@1.23.0",
   "stripe@23.4.0",
-  "ai@6.0.347",
-  "@ai-sdk/openai@3.0.141",
-  "zod@4.6.7",
+  "ai@7.1.30",
+  "@ai-sdk/openai@4.0.149",
+  "zod@4.7.4",
 ]);
 const load = createRequire(join(CLIENTS.directory, "index.js"));
 const SECRET = "planted-credential";

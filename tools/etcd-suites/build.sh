@@ -2,7 +2,7 @@
 # Builds etcd's own test suites, etcdctl and etcdutl in DIRECTORY/bin, for test/etcd/suites. Usage: build.sh DIRECTORY
 # The version below pins everything, through the module's own go.mod.
 set -eu
-module=go.etcd.io/etcd/tests/v3@v3.7.4
+module=go.etcd.io/etcd/tests/v3@v3.7.5
 here=$(dirname "$(realpath "$0")")
 mkdir -p "$1/bin"
 cd "$1"

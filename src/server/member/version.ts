@@ -4,7 +4,7 @@
  * The etcd release that the conformance tests compare with. Clients depend on it: kube-apiserver requests watch progress
  * only from 3.5.13 on, and kubeadm refuses an external etcd below 3.5.24.
  */
-export const ETCD_VERSION = "3.7.4";
+export const ETCD_VERSION = "3.7.5";
 /** The cluster version and storage version that this etcd release reports. */
 export const ETCD_CLUSTER_VERSION = "3.7.0";
 

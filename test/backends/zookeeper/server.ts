@@ -10,9 +10,9 @@ import { freePort, freePorts } from "../../support/ports.ts";
 import { ServerProcess } from "../../support/server-process.ts";
 
 export const ZOOKEEPER: Installable = fromMaven("ZooKeeper and Curator", [
-  "org.apache.zookeeper:zookeeper:3.9.4",
+  "org.apache.zookeeper:zookeeper:3.9.6",
   "org.apache.curator:curator-recipes:5.9.0",
-  "org.slf4j:slf4j-simple:2.0.13",
+  "org.slf4j:slf4j-simple:2.0.20",
   // The server needs these two dependencies, but its POM marks them as provided.
   "io.dropwizard.metrics:metrics-core:4.1.12.1",
   "org.xerial.snappy:snappy-java:1.1.10.5",

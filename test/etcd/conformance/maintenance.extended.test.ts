@@ -38,7 +38,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
 
     test("Status and /version report etcd's fields and version numbers", async () => {
       const { version, storageVersion, dbSizeQuota, downgradeInfo, ...rest } = await call("status");
-      assert.deepEqual([version, storageVersion, dbSizeQuota, downgradeInfo], ["3.7.4", "3.7.0", "2147483648", {}]);
+      assert.deepEqual([version, storageVersion, dbSizeQuota, downgradeInfo], ["3.7.5", "3.7.0", "2147483648", {}]);
       assert.equal(
         Object.keys(rest).sort().join(),
         "dbSize,dbSizeInUse,header,leader,raftAppliedIndex,raftIndex,raftTerm",
@@ -46,7 +46,7 @@ for (const target of ["quorate", "etcd-current"] as const) {
       const { quorate, ...versions } = (await (
         await fetch(`http://${cluster.member(0).endpoint}/version`)
       ).json()) as Fields;
-      assert.deepEqual(versions, { etcdserver: "3.7.4", etcdcluster: "3.7.0", storage: "3.7.0" });
+      assert.deepEqual(versions, { etcdserver: "3.7.5", etcdcluster: "3.7.0", storage: "3.7.0" });
       assert.equal(quorate !== undefined, target === "quorate");
     });
 

@@ -5,7 +5,7 @@ import { test } from "node:test";
 import { fromNpm } from "../../support/install.ts";
 import { missing } from "../../support/programs.ts";
 
-const EXECA = fromNpm("execa 5 and 9", ["execa@9.6.1", "execa5@npm:execa@5.1.1"]);
+const EXECA = fromNpm("execa 5 and 10", ["execa@10.2.1", "execa5@npm:execa@5.1.1"]);
 const skip = missing(EXECA);
 
 for (const imported of ['{ execa } from "execa"', 'execa from "execa5"']) {

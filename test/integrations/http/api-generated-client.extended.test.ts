@@ -12,11 +12,11 @@ import { listen } from "../dashboard/mounted.ts";
 import { directory, q, serve, TOKEN, working } from "./api-fixture.ts";
 import { documented } from "./api-proxy.ts";
 
-const generator = fromMavenJar("OpenAPI Generator", "org.openapitools:openapi-generator-cli:7.16.0");
+const generator = fromMavenJar("OpenAPI Generator", "org.openapitools:openapi-generator-cli:7.27.0");
 const python = fromPip("the generated client's packages", [
   "pydantic==2.14.4",
-  "urllib3==2.5.0",
-  "python-dateutil==2.9.0.post0",
+  "urllib3==2.8.0",
+  "python-dateutil==4.0.0",
 ]);
 const skip = missing(generator) || missing(python);
 

@@ -13,7 +13,7 @@ import { fromNpm } from "../../support/install.ts";
 import { missing } from "../../support/programs.ts";
 import { KINDS } from "../participants/accounts.ts";
 
-const ORMS = fromNpm("Drizzle and Kysely", ["drizzle-orm@0.45.4", "kysely@0.29.10", "pg@8.23.1", "mysql2@3.24.6"]);
+const ORMS = fromNpm("Drizzle and Kysely", ["drizzle-orm@0.45.4", "kysely@0.29.10", "pg@8.23.1", "mysql2@3.27.0"]);
 const load = createRequire(join(ORMS.directory, "package.json"));
 const secret = "correct horse battery staple";
 const CALL = { timeoutMs: 120_000 };

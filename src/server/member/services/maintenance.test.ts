@@ -47,7 +47,7 @@ test("Status reports the etcd version, sizes, indexes and current errors", async
     put(replica, "a");
     put(replica, "a");
     const status = await client.call(STATUS, StatusRequestSchema, StatusResponseSchema, {});
-    assert.deepEqual([status.version, status.storageVersion], ["3.7.4", "3.7.0"]);
+    assert.deepEqual([status.version, status.storageVersion], ["3.7.5", "3.7.0"]);
     assert.deepEqual(
       [status.leader, status.raftTerm, status.raftIndex, status.raftAppliedIndex, status.isLearner, status.errors],
       [replica.memberId, 7n, 2n, 2n, false, []],
