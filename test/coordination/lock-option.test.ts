@@ -39,7 +39,7 @@ test("the calls keep their namespace, codec and results", async () => {
 });
 
 for (const [name, call] of Object.entries(CALLS)) {
-  test(`${name} is fenced after an unnoticed loss or a release, and refuses null`, async () => {
+  test(`${name} is fenced after an unnoticed loss or a release, and refuses null and undefined`, async () => {
     const { q, run, log, lock } = await holder();
     await run(log.put("a", "old"));
     await run(q.kv.delete(lock.key, { includeReserved: true }));
@@ -48,6 +48,10 @@ for (const [name, call] of Object.entries(CALLS)) {
     await run(lock.release());
     await assert.rejects(run(call(log, lock)), { code: "FENCED" });
     await assert.rejects(run(call(log, null)), { code: "INVALID_ARGUMENT", message: /lock is null: give a lock/ });
+    await assert.rejects(run(call(log, undefined)), {
+      code: "INVALID_ARGUMENT",
+      message: /lock is undefined: give a lock.*lock \? \{ lock \} : \{\}$/,
+    });
     await assert.rejects(run(call(log, "room")), { code: "INVALID_ARGUMENT" });
     assert.equal((await run(log.get("a"))).value, "old");
   });
@@ -61,6 +65,41 @@ for (const [name, call] of Object.entries(CALLS)) {
       methods.map(({ mock }) => mock.callCount()),
       [0, 0, 1],
     );
+  });
+}
+
+const WRITES = {
+  put: (kv, options) => kv.put("a", "new", options),
+  delete: (kv, options) => kv.delete("a", options),
+  commit: (kv, options) => kv.if().then(put("a", "new")).commit(options),
+  transaction: (kv, options) => kv.transaction(async (tx) => tx.put("a", "new"), options),
+};
+
+for (const [name, write] of Object.entries(WRITES)) {
+  test(`a lock of the same client in place of the options fences ${name}`, async () => {
+    const { q, run, log, lock } = await holder();
+    const multi = await run(q.multiLock(["x", "y"]).acquire());
+    const timed = await run(q.lock("timed", { ttlMs: 30_000 }).acquire());
+    for (const [given, part] of [
+      [lock, lock],
+      [timed, timed],
+      [multi, multi.locks.get("y")],
+    ]) {
+      await run(write(log, given));
+      await run(log.put("a", "old"));
+      await run(q.kv.delete(part.key, { includeReserved: true }));
+      await assert.rejects(run(write(log, given)), { code: "FENCED" });
+      await run(given.release());
+      await assert.rejects(run(write(log, given)), { code: "FENCED" });
+      assert.equal((await run(log.get("a"))).value, "old");
+    }
+  });
+
+  test(`${name} takes only the signal of another store's lock, and names that cause if it is given as { lock }`, async () => {
+    const [{ lock }, other] = [await holder(), await holder()];
+    await other.run(other.lock.release());
+    await other.run(write(other.log, lock));
+    await assert.rejects(other.run(write(other.log, { lock })), { code: "FENCED", message: /lock of another store/ });
   });
 }
 

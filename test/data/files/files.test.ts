@@ -75,7 +75,8 @@ test("the `lock` option accepts a lock held on the same cluster, and rejects a l
   const refused = assert.rejects(files.put("a", "", { lock: foreign }), /held on another cluster/);
   await here.advance(100);
   await there.runUntil(refused);
-  for (const options of [{ lock: { fence: 1n, held: true } }, { lock: null }, { lock: "l" }, { ifMatch: 1 }, own]) {
+  const notLocks = [{ fence: 1n, held: true }, null, undefined, "l"];
+  for (const options of [...notLocks.map((lock) => ({ lock })), { ifMatch: 1 }, own]) {
     await assert.rejects(files.put("a", "", options as never), INVALID);
     await assert.rejects(files.delete("a", options as never), INVALID);
   }
