@@ -6,7 +6,7 @@ import { runPlan } from "../run-seed.ts";
 
 const SEEDS = Number(process.env["QUORATE_TEST_RATE_SEEDS"] ?? 4);
 
-test("with costs, pauses, timeouts and lost responses, no window admits more than its limit", async () => {
+test("with costs, pauses, timeouts and lost responses, no window admits more than its limit, and the rate returns", async () => {
   const reached = new Set<string>();
   for (let seed = 1; seed <= SEEDS; seed++) {
     const plan = drawPlan(seed, { recipes: true, durationMs: 4_000 });
@@ -15,7 +15,14 @@ test("with costs, pauses, timeouts and lost responses, no window admits more tha
     assert.equal(failure, null, `seed ${seed}: ${failure?.property}: ${failure?.message}`);
     for (const [name, hits] of coverage) if (hits > 0) reached.add(name);
   }
-  for (const name of ["full window", "pause", "ordered waiter", "shared count", "counted without a response"]) {
+  for (const name of [
+    "full window",
+    "pause",
+    "ordered waiter",
+    "shared count",
+    "counted without a response",
+    "steady load",
+  ]) {
     assert.ok(reached.has(`rate limits: ${name}`), `no seed reached: ${name}`);
   }
 });

@@ -24,6 +24,7 @@ import { countEagerStarts } from "../work/eager-starts.ts";
 import type { World } from "../world/world.ts";
 import { ClientNemesis } from "./client-nemesis.ts";
 import { admissionsOf } from "./rate-operations.ts";
+import { RateRecovery } from "./rate-recovery.ts";
 import { RecipeWorkload } from "./workload.ts";
 
 /**
@@ -77,6 +78,11 @@ export class RecipeRun {
     if (this.#world.violation !== null) return;
     workload.stop();
     await this.#expectEventually("nothing is left behind", () => workload.leftBehind());
+    if (this.#world.violation === null && workload.plan.recipes.includes("rate limiters")) {
+      const recovery = new RateRecovery(this.#world, workload);
+      recovery.start();
+      await this.#expectEventually("a limiter admits every waiter", () => recovery.pending());
+    }
   }
 
   checkHistories(): void {

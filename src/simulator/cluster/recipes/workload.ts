@@ -44,7 +44,7 @@ const EXPECTED: ReadonlySet<string> = new Set([
 
 /** The key prefixes of holders and waiters. No such key may remain after the clients stop. */
 const WAIT_QUEUE_PREFIXES = ["lock/", "rw/", "election/"];
-const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\/\/in|rate\/[^/]+\/\/waiter)\//;
+const NESTED_WAIT_QUEUE_KEY = /^(semaphore\/[^/]+\/\/line|double-barrier\/[^/]+\/\/in|rate\/[^/]+\/\/wait(er)?)\//;
 /** The keys of messages, their claims and their metadata. None may remain after all work is done. */
 const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/([mkdcsahpz]|g\/ticket)\//;
 /** The steps, mailboxes, notices, cancellation requests, slots and waiting messages of unfinished workflows. */
