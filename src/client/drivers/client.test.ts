@@ -78,6 +78,9 @@ test("a rate limiter waits for the next window without polling", async () => {
   const limiter = q.rateLimiter("r", { limit: 1, windowMs: 60_000 });
   assert.deepEqual(await world.runUntil(Promise.all([limiter.tryAcquire(), limiter.tryAcquire()])), [true, false]);
   await assert.rejects(world.runUntil(limiter.acquire({ timeoutMs: 0 })), { code: "TIMEOUT" });
+  for (const method of ["acquire", "tryAcquire"] as const) {
+    await assert.rejects(limiter[method](600 as never), { code: "INVALID_ARGUMENT", message: /\{ cost: 600 \}/ });
+  }
   await world.runUntil(limiter.acquire());
   assert.equal(backend.requests, 5);
 });

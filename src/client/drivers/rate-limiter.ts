@@ -2,6 +2,7 @@ import { checkOptions, MISPLACED, type Spec } from "../../shared/arguments/check
 import type { CallOptions } from "../connection/store.ts";
 import type { OperationContext } from "../context/operation-context.ts";
 import type { DistributedRateLimiter, RateAcquireOptions, RateLimiterStatus } from "../coordination/interfaces.ts";
+import { refuseBareCost } from "../coordination/rate-limit/options.ts";
 import { pauseDuration } from "../coordination/rate-limit/pauses.ts";
 import { costUpTo } from "../coordination/rate-limiter.ts";
 import { describeNamed } from "../kv/names.ts";
@@ -33,6 +34,7 @@ export class BackendRateLimiter implements DistributedRateLimiter {
   }
 
   async tryAcquire(options?: RateAcquireOptions): Promise<boolean> {
+    refuseBareCost("rateLimiter.tryAcquire", options);
     const { cost = 1, ...call } = checkOptions("rateLimiter.tryAcquire", options, {
       ...CALL,
       cost: costUpTo(this.limit),
@@ -41,6 +43,7 @@ export class BackendRateLimiter implements DistributedRateLimiter {
   }
 
   async acquire(options?: CallOptions): Promise<void> {
+    refuseBareCost("rateLimiter.acquire", options);
     options = checkOptions("rateLimiter.acquire", options, ACQUIRE);
     await this.#runtime.call(this.#description, options, async (ctx) => {
       for (;;) {

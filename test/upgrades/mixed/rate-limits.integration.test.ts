@@ -1,6 +1,8 @@
 /** Rate limits on a real member, which grants no lease shorter than 2 s. Runs on the simulated clock. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { windowsAt, windowsInStrictOrder } from "../../../src/client/coordination/testing/limiters.ts";
+import { SeededRandom } from "../../../src/server/consensus/random.ts";
 import { testCluster } from "../../../src/testkit/index.ts";
 import { importLatest, LATEST, missingHistory } from "../releases.ts";
 
@@ -76,6 +78,51 @@ test(`busy clients with costs and clients of ${LATEST} together use exactly the 
   );
   assert.equal(used[0] + used[1] + used[2], 200);
 });
+
+test(`waiters with a cost keep their order and the limit beside clients of ${LATEST}`, released, async () => {
+  const rate = { limit: 100, windowMs: 2_000 };
+  for (let seed = 1; seed <= 3; seed++) {
+    await using cluster = await testCluster({ members: 1, clock: "manual", seed });
+    const random = new SeededRandom(seed);
+    const clients = [
+      await connectReleased(cluster),
+      await connectReleased(cluster),
+      await cluster.connect(),
+      await cluster.connect(),
+    ];
+    const limiters = clients.map((client) => client.rateLimiter("a", rate));
+    await cluster.play(limiters[0].pause(600_000));
+    const costs = Array.from({ length: 48 }, () => [1, 1, 10, 30, 70][random.below(5)]);
+    const calls = [];
+    for (const cost of costs) {
+      calls.push(limiters[random.below(4)].acquire({ cost }).then(() => clients[2].store.clock.now()));
+      await cluster.advance(100);
+    }
+    await cluster.play(limiters[2].resume());
+    const times = await cluster.play(Promise.all(calls));
+    assert.deepEqual(windowsAt(times, rate.windowMs), windowsInStrictOrder(costs, rate.limit), `seed ${seed}`);
+  }
+});
+
+for (const isWaiterOld of [true, false]) {
+  const [small, large] = isWaiterOld ? ["the tree", LATEST] : [LATEST, "the tree"];
+  test(`small calls of ${small} do not pass a large waiter of ${large}`, released, async () => {
+    await using cluster = await testCluster({ members: 1, clock: "manual" });
+    const clients = [await connectReleased(cluster), await cluster.connect()];
+    const [waiter, busy] = (isWaiterOld ? clients : clients.toReversed()).map((client) =>
+      client.rateLimiter("a", { limit: 100, windowMs: 2_000 }),
+    );
+    await cluster.play(busy.acquire({ cost: 1 }));
+    const admitted = [];
+    const calls = [waiter.acquire({ cost: 100 }).then(() => admitted.push(100))];
+    for (let call = 0; call < 30; call++) {
+      await cluster.advance(100);
+      calls.push(busy.acquire({ cost: 1 }).then(() => admitted.push(1)));
+    }
+    await cluster.play(Promise.all(calls));
+    assert.equal(admitted[0], 100);
+  });
+}
 
 test(`a pause holds the waiters of ${LATEST} until it ends or is resumed`, released, async () => {
   await using cluster = await testCluster({ members: 1, clock: "manual" });

@@ -29,12 +29,15 @@ test("a call counts its cost, and a denied call counts nothing", async () => {
   assert.equal(countOf(world), 100);
 });
 
-test("a cost that could never be admitted, and an invalid pause, are refused before any request", async () => {
+test("a bare number, a cost that could never be admitted, and an invalid pause, are refused before any request", async () => {
   const [a] = new Limiters().three(HOUR);
   const refusal = { code: "INVALID_ARGUMENT", message: /cost is .*from 1 to the limit, 100/ };
   for (const cost of [101, 0, 1.5, Number.NaN]) {
     await assert.rejects(a.limiter.acquire({ cost }), refusal);
     await assert.rejects(a.limiter.tryAcquire({ cost }), refusal);
+  }
+  for (const method of ["acquire", "tryAcquire"] as const) {
+    await assert.rejects(a.limiter[method](60 as never), { code: "INVALID_ARGUMENT", message: /\{ cost: 60 \}/ });
   }
   for (const ms of [-1, Number.NaN, 365 * 86_400_000 + 1]) await assert.rejects(a.limiter.pause(ms), /365 days/);
   await a.limiter.pause(0);

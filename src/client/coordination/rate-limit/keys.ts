@@ -6,13 +6,16 @@
  *     window.<ms>                  a further window of another length (`conflict.ts`), with its own lease and `-settings`
  *     window.pause.<ms>.<lease>    a pause; earlier releases read it as a window that is full for every limit
  *     waiter/<lease>.<n>           a client whose calls wait in order (`queue-key.ts`)
- *     left/<lease>.<n>             keeps a delayed request from creating that key again
+ *     wait/<lease>.<n>             the costs of those calls (`queued-costs.ts`); 0.14 reads no key before `waiter/`
+ *     wait-passed                  written by each count that passes the queue, on the main window's lease
+ *     left/<lease>.<n>             keeps a delayed request from creating a client's keys again
  */
 
 import type { ByteString, KeyValue, LeaseId } from "../../../shared/wire/kv.ts";
 import { describeNamed, namePrefix } from "../../kv/names.ts";
 import { parseCounterValue } from "../counter.ts";
 import { parseSettings, type Settings } from "./conflict.ts";
+import type { QueuedClient } from "./queued-costs.ts";
 
 export const SETTINGS_SUFFIX = "-settings";
 
@@ -35,7 +38,9 @@ export interface Snapshot {
   /** Newest first, without those that a newer pause outlasts. */
   readonly pauses: readonly Pause[];
   /** Empty unless the read included them. */
-  readonly waiters: readonly KeyValue[];
+  readonly waiters: readonly QueuedClient[];
+  /** Whether the latest count has passed the queue. False unless the read included the queue. */
+  readonly isLastCountPass: boolean;
 }
 
 export class LimiterKeys {
@@ -60,9 +65,22 @@ export class LimiterKeys {
     return `${this.main}.pause.`;
   }
 
-  /** Sorts just before `main`, so one range can read both. */
+  /** The prefix of the wait queue's keys. They sort just before `main`, so one range can read both. */
+  get queue(): ByteString {
+    return `${this.prefix}wait`;
+  }
+
   get waiters(): ByteString {
     return `${this.prefix}waiter/`;
+  }
+
+  get lastPass(): ByteString {
+    return `${this.prefix}wait-passed`;
+  }
+
+  /** Returns the key of the costs that belong to a `waiter/` key. */
+  costsOf(waiter: ByteString): ByteString {
+    return `${this.prefix}wait/${waiter.slice(this.waiters.length)}`;
   }
 
   pause(durationMs: number, lease: LeaseId): ByteString {
@@ -72,10 +90,9 @@ export class LimiterKeys {
   parse(kvs: readonly KeyValue[], revision: number): Snapshot {
     const windows: OpenWindow[] = [];
     const pauses: Pause[] = [];
-    const waiters: KeyValue[] = [];
     for (const kv of kvs) {
-      if (kv.key < this.main) waiters.push(kv);
-      else if (kv.key.startsWith(this.pauses)) {
+      if (kv.key < this.main) continue;
+      if (kv.key.startsWith(this.pauses)) {
         pauses.push({ kv, durationMs: Number.parseInt(kv.key.slice(this.pauses.length), 10) });
       } else if (!kv.key.endsWith(SETTINGS_SUFFIX)) {
         const stored = kvs.find(({ key, lease }) => key === kv.key + SETTINGS_SUFFIX && lease === kv.lease);
@@ -83,7 +100,16 @@ export class LimiterKeys {
         windows.push({ kv, count: parseCounterValue(kv.value, this.description), settings });
       }
     }
-    return { revision, windows, pauses: withoutOutlasted(pauses), waiters };
+    const lastPass = kvs.find(({ key }) => key === this.lastPass);
+    const isLastCountPass = windows.some(({ kv }) => kv.modRevision === lastPass?.modRevision);
+    return { revision, windows, pauses: withoutOutlasted(pauses), waiters: this.parseQueue(kvs), isLastCountPass };
+  }
+
+  parseQueue(kvs: readonly KeyValue[]): QueuedClient[] {
+    const waiters = kvs.filter(({ key }) => key.startsWith(this.waiters));
+    if (waiters.length === 0) return [];
+    const values = new Map(kvs.map(({ key, value }) => [key, value]));
+    return waiters.map((kv) => ({ kv, costs: values.get(this.costsOf(kv.key)) ?? null }));
   }
 }
 

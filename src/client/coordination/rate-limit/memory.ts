@@ -1,12 +1,12 @@
 /**
- * What a client remembers of a limiter's sole window, so that an admission needs no read. It only saves requests: a
+ * What a client remembers of a limiter's single window, so that an admission needs no read. It only saves requests: a
  * transaction checks it (`counts.ts`), and no call is denied by it.
  */
 
-import type { SoleWindow } from "./counts.ts";
+import type { SingleWindow } from "./counts.ts";
 
 /** The most counts that one transaction compares. */
-const MAX_STEPS = 16;
+const MAX_COMPARISONS = 16;
 /** A client that only writes wins every compare-and-swap. Clients that need one can commit while it reads. */
 const ADMISSIONS_PER_READ = 8;
 /** The part of `#spread` that remains after each admission. */
@@ -16,7 +16,7 @@ const STARVED_WINDOWS = 5;
 
 export class WindowMemory {
   readonly #windowMs: number;
-  #window: SoleWindow | null = null;
+  #window: SingleWindow | null = null;
   #endsBy = 0;
   /** The greatest common divisor of the window's counts, and so probably of the costs of all clients. */
   #unit = 0;
@@ -30,8 +30,8 @@ export class WindowMemory {
   }
 
   /** Returns the window to count in, or null if the client should read first. */
-  recall(now: number): SoleWindow | null {
-    if (now >= this.#endsBy || this.#spread >= 2 * MAX_STEPS * this.#unit) return null;
+  recall(now: number): SingleWindow | null {
+    if (now >= this.#endsBy || this.#spread >= 2 * MAX_COMPARISONS * this.#unit) return null;
     return ++this.#recalls % ADMISSIONS_PER_READ === 0 ? null : this.#window;
   }
 
@@ -39,14 +39,18 @@ export class WindowMemory {
   likelyCounts(count: number, highest: number): number[] {
     const counts = [count];
     const last = Math.min(highest, count + 3 * this.#spread);
-    for (let next = count + this.#unit; next > count && next <= last && counts.length < MAX_STEPS; next += this.#unit) {
+    for (
+      let next = count + this.#unit;
+      next > count && next <= last && counts.length < MAX_COMPARISONS;
+      next += this.#unit
+    ) {
       counts.push(next);
     }
     return counts;
   }
 
-  /** Records the window that a response has shown, or null if there was no sole window. */
-  saw(window: SoleWindow | null, now: number): void {
+  /** Records the window that a response has shown, or null if there was no single window. */
+  saw(window: SingleWindow | null, now: number): void {
     const before = this.#window;
     this.#window = window;
     if (window === null) return;
@@ -56,7 +60,7 @@ export class WindowMemory {
   }
 
   /** Records that this client has added `cost` to `window`. */
-  counted(window: SoleWindow, cost: number, now: number): void {
+  counted(window: SingleWindow, cost: number, now: number): void {
     this.#spread = Math.floor(this.#spread * DECAY);
     this.saw(window, now);
     this.#window = { lease: window.lease, count: window.count + cost };

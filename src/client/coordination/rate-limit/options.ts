@@ -1,3 +1,5 @@
+import { badValue } from "../../../shared/arguments/check.ts";
+
 /** Options for `RateLimiter`. */
 export interface RateLimiterOptions {
   /** The most that a window admits: the number of calls, or the sum of their costs. */
@@ -10,4 +12,9 @@ export interface RateLimiterOptions {
    * a request that needs another is denied.
    */
   readonly windowMs: number;
+}
+
+/** Other limiters take the cost as an argument. `checkOptions` would ignore it as an index, and the call would count 1. */
+export function refuseBareCost(call: string, options: unknown): void {
+  if (typeof options === "number") throw badValue(options, call, "options", `give a cost as { cost: ${options} }`);
 }

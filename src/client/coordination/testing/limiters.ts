@@ -30,3 +30,19 @@ export class Limiters extends Participants {
     return [this.limiterClient(options), this.limiterClient(options), this.limiterClient(options)];
   }
 }
+
+/** Returns the index of each call's window if no call passes another. */
+export function windowsInStrictOrder(costs: readonly number[], limit: number): number[] {
+  let [window, used] = [0, 0];
+  return costs.map((cost) => {
+    if (used + cost > limit) [window, used] = [window + 1, 0];
+    used += cost;
+    return window;
+  });
+}
+
+/** Returns the index of each admission's window, for a backlog that is admitted as each window begins. */
+export function windowsAt(times: readonly number[], windowMs: number): number[] {
+  const first = Math.min(...times);
+  return times.map((time) => Math.round((time - first) / windowMs));
+}
