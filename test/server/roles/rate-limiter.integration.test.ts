@@ -70,22 +70,35 @@ for (const target of ["quorate", "etcd"] as const) {
     });
     await Promise.all(busy);
 
+    const hasWaiters = (count: number) =>
+      eventually(
+        `${count} clients wait`,
+        async () => {
+          assert.equal(await gateway.kv.count({ prefix: "rate/mail//waiter/" }), count);
+        },
+        { withinMs: 30_000 },
+      );
     await ofMailer.pause(600_000, PATIENT);
     const served: number[] = [];
     const calls: Promise<unknown>[] = [];
     for (const [at, limiter] of [ofGateway, ofMailer].entries()) {
       calls.push(limiter.acquire({ ...PATIENT, cost: 100 }).then(() => served.push(at)));
-      await eventually(
-        "the waiter has joined",
-        async () => {
-          assert.equal(await gateway.kv.count({ prefix: "rate/mail//waiter/" }), at + 1);
-        },
-        { withinMs: 30_000 },
-      );
+      await hasWaiters(at + 1);
     }
     assert.equal((await ofMailer.status(PATIENT)).paused, true);
     await ofMailer.resume(PATIENT);
     await Promise.all(calls);
     assert.deepEqual([served, (await ofMailer.status(PATIENT)).remaining], [[0, 1], RATE.limit - 243]);
+
+    // A lower limit keeps a waiter in the queue, which both pass with nested comparisons.
+    await hasWaiters(0);
+    const stop = new AbortController();
+    const blocked = gateway.rateLimiter("mail", { ...RATE, limit: 10 }).acquire({ cost: 1, signal: stop.signal });
+    await hasWaiters(1);
+    for (let n = 0; n < 3; n++) {
+      for (const limiter of [ofGateway, ofMailer]) await limiter.acquire({ ...PATIENT, cost: 1 });
+    }
+    stop.abort();
+    await assert.rejects(blocked, { code: "ABORTED" });
   });
 }

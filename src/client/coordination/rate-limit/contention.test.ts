@@ -51,6 +51,25 @@ for (const [title, limit, interrupt] of [
   });
 }
 
+test("the queue of busy clients empties although their watches are slow", async () => {
+  const world = new Limiters();
+  const clients = world.three(AMPLE);
+  for (const { store } of clients) {
+    const watch = store.watch.bind(store);
+    store.watch = async function* (...args) {
+      for await (const response of watch(...args)) {
+        if (response.events.some(({ type }) => type === "delete"))
+          await new Promise<void>((resolve) => store.clock.after(200, resolve));
+        yield response;
+      }
+    };
+  }
+  await world.runUntil(clients[0].limiter.pause(100));
+  const load = { calls: 400, intervalMs: 4 };
+  const waits = await steadyLoad(world, clients, load, ({ limiter }) => limiter.acquire({ cost: 1 }));
+  assert.ok(Math.max(...waits.slice(-100)) < 20, `the last calls waited ${Math.max(...waits.slice(-100))} ms`);
+});
+
 /** Leaves a waiter with a cost of 60 at the head of the queue, whose process does not run. */
 async function behindFrozenWaiter(): Promise<[Limiters, LimiterClient]> {
   const world = new Limiters();

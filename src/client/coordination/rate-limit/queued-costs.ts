@@ -25,6 +25,12 @@ export function ticketOf({ value, modRevision }: KeyValue): number {
   return Number(value) || modRevision;
 }
 
+/** Returns the `waiter/` key with the highest ticket below `ticket`. */
+export function nearestAhead(clients: readonly QueuedClient[], ticket: number): KeyValue | undefined {
+  const ahead = clients.map(({ kv }) => kv).filter((kv) => ticketOf(kv) < ticket);
+  return ahead.sort((a, b) => ticketOf(a) - ticketOf(b)).at(-1);
+}
+
 /**
  * Lists calls until they exceed the limit, because no call can pass that much. To keep the list short, an entry takes in
  * the following calls while its cost is at most a quarter of the cost so far.

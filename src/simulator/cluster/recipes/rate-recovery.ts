@@ -3,7 +3,7 @@
  * below the limit, which a pause or a full window interrupts. Every call must be admitted, and the backlog must go while
  * the load continues.
  *
- *     measure an admission ──▶ interrupt ──▶ one call for each such duration ──▶ the last calls wait no longer than usual
+ *     measure an admission ──▶ interrupt ──▶ one call for each such duration ──▶ the backlog has gone
  */
 
 import type { RateLimiter } from "../../../client/coordination/rate-limiter.ts";
@@ -19,6 +19,8 @@ const SAMPLES = 4;
 const [CALLS_HELD, CALLS_AFTER] = [30, 120];
 /** A limiter that admits one call for each turn in its queue has about a hundred left. */
 const MAX_BACKLOG = 25;
+/** The load continues for up to this long until the backlog has gone, because some plans delay each turn's watch event. */
+const MAX_RECOVERY_MS = 3_000;
 
 export class RateRecovery {
   readonly #world: World;
@@ -50,12 +52,15 @@ export class RateRecovery {
       await this.#call(0, (limiter) => limiter.acquire({ cost: RATE.limit }));
       await this.#sleep(Math.max(0, RATE.windowMs - heldMs));
     }
-    let admitted = 0;
-    // A lease can end the interruption late, so the calls after it are counted from the first admission.
-    for (let [sent, left] = [0, CALLS_AFTER]; left > 0 && this.#world.violation === null; sent++) {
-      void this.#call(sent, (limiter) => limiter.acquire({ cost: 1 })).then(() => admitted++);
+    const { timeline } = this.#world;
+    let resumedAt = Infinity;
+    const isOver = (sinceMs: number): boolean =>
+      sinceMs >= CALLS_AFTER * intervalMs && (this.#waiting <= MAX_BACKLOG || sinceMs >= MAX_RECOVERY_MS);
+    for (let sent = 0; !isOver(timeline.now - resumedAt) && this.#world.violation === null; sent++) {
+      const admission = this.#call(sent, (limiter) => limiter.acquire({ cost: 1 }));
+      // A lease can end the interruption late, so the first admission marks its end.
+      void admission.then(() => (resumedAt = Math.min(resumedAt, timeline.now)));
       await this.#sleep(intervalMs);
-      if (admitted > 0) left--;
     }
     this.#world.observer.coverage.hit("rate limits: steady load");
     if (this.#waiting > MAX_BACKLOG) {
