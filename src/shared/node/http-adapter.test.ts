@@ -61,3 +61,25 @@ test("a Fetch body may be a Node stream", async () => {
   const response = await serveFetch(sent, async ({ body }) => replyOf(await text(body().chunks)));
   assert.equal(await response.text(), "ab");
 });
+
+test("a stream passes a middleware whose write() returns nothing, and is cancelled when its caller leaves", async (t) => {
+  const cancelled = Promise.withResolvers();
+  const start = (controller) => ["a", "b"].map((part) => controller.enqueue(Buffer.from(part)));
+  const sent = await sendTo(t, (incoming, response) => {
+    const write = response.write.bind(response);
+    response.write = (chunk) => void write(chunk);
+    serveNode(incoming, response, async () => replyOf(new ReadableStream({ start, cancel: cancelled.resolve })));
+  });
+  let received = "";
+  for await (const chunk of (await once(sent.end(), "response"))[0]) if ((received += chunk) === "ab") break;
+  await cancelled.promise;
+});
+
+test("a stream that fails breaks the connection", async (t) => {
+  let controller;
+  const body = new ReadableStream({ start: (given) => void (controller = given) });
+  const sent = await sendTo(t, (incoming, response) => serveNode(incoming, response, async () => replyOf(body)));
+  const [response] = await once(sent.end(), "response");
+  controller.error(new Error("failed"));
+  await assert.rejects(text(response), { code: "ECONNRESET" });
+});

@@ -3,6 +3,7 @@
  * check, so both kinds of server get the same ones.
  */
 import type { IncomingMessage, ServerResponse } from "node:http";
+import { abortResponse, onClose, sendStream, writeHead } from "./http-response.ts";
 
 /** A request from any kind of server. It has no socket, so no check can depend on one. */
 export interface ServedRequest {
@@ -28,6 +29,8 @@ export interface Reply {
   /** The names are in lower case. */
   readonly headers: Readonly<Record<string, string>>;
   readonly body: string | ReadableStream<Uint8Array> | null;
+  /** See `StreamedResponse`. */
+  readonly dropsSlowCaller?: boolean;
 }
 
 /** An adapter calls it before it returns. */
@@ -62,8 +65,7 @@ export function serveNode(
   respond: Respond,
 ): void {
   const disconnect = new AbortController();
-  if (response.destroyed) disconnect.abort();
-  response.once("close", () => disconnect.abort());
+  onClose(response, () => disconnect.abort());
   const serve = async (): Promise<void> => {
     const { method = "GET", url = "/", headers } = request;
     const reply = await respond({
@@ -82,7 +84,7 @@ export function serveNode(
     if (response.headersSent) disconnect.abort();
     else await send(request, response, reply);
   };
-  serve().catch(() => response.destroy());
+  serve().catch(() => abortResponse(response));
 }
 
 /** Whether Express has mounted the handler at a path, which it has then removed from the URL. */
@@ -91,13 +93,11 @@ export function isMounted(request: IncomingMessage): boolean {
 }
 
 async function send(request: IncomingMessage, response: ServerResponse, reply: Reply): Promise<void> {
-  const [{ status, body }, { "set-cookie": cookie, ...headers }] = [reply, reply.headers];
-  // Keeps the cookies that the application's middleware has set.
-  if (cookie !== undefined) response.appendHeader("set-cookie", cookie);
-  const length = typeof body === "string" && { "content-length": Buffer.byteLength(body) };
-  response.writeHead(status, { ...headers, ...length });
-  if (body === null || typeof body === "string") endAfterUpload(request, response, body ?? "");
-  else await pipe(body, response);
+  const [{ status, body }, headers] = [reply, Object.entries(reply.headers)];
+  if (body !== null && typeof body !== "string") return await sendStream(response, { ...reply, headers, body });
+  if (body !== null) headers.push(["content-length", String(Buffer.byteLength(body))]);
+  writeHead(response, { status, headers });
+  endAfterUpload(request, response, body ?? "");
 }
 
 /**
@@ -122,23 +122,4 @@ function headersOf(request: IncomingMessage): Headers {
     if (!name.startsWith(":")) for (const value of [values].flat()) headers.append(name, value);
   }
   return headers;
-}
-
-async function pipe(body: ReadableStream<Uint8Array>, response: ServerResponse): Promise<void> {
-  const reader = body.getReader();
-  let resume: (() => void) | null = null;
-  response.on("drain", () => resume?.());
-  void reader.closed.then(() => {
-    // A reader that has stalled would otherwise keep its connection, and delay the server's shutdown.
-    if (resume !== null) response.destroy();
-    resume?.();
-  });
-  for (let chunk = await reader.read(); !chunk.done; chunk = await reader.read()) {
-    if (response.write(chunk.value)) continue;
-    await new Promise<void>((resolve) => {
-      resume = resolve;
-    });
-    resume = null;
-  }
-  response.end();
 }

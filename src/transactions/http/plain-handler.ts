@@ -14,7 +14,7 @@ export interface PlainResponse {
 }
 
 export type PlainHandler = (request: PlainRequest) => Promise<PlainResponse>;
-type FetchHandler = (request: Request) => Promise<Response>;
+export type FetchHandler = (request: Request) => Promise<Response>;
 
 /** Keyed by identity. Middleware may copy a handler's properties, and must still be called. */
 const plainHandlers = new WeakMap<FetchHandler, PlainHandler>();

@@ -54,7 +54,8 @@ export const STREAM: Route = {
     const after = lastId === "" ? call.query["after"] : wholeNumber(OFFSET, lastId, "Last-Event-ID");
     // An unknown task must be reported before the headers are sent.
     await checkExists(call);
-    return { status: 200, headers: STREAM_HEADERS, body: bodyOf(call, after) };
+    // A reader that has stalled would otherwise keep its connection, and delay the server's shutdown.
+    return { status: 200, headers: STREAM_HEADERS, body: bodyOf(call, after), dropsSlowCaller: true };
   },
 };
 
