@@ -1,4 +1,4 @@
-# Prometheus alert rules for tasks and schedules that are overdue, and for failing partitions. Load them beside alerts.yaml, and adjust the thresholds.
+# Prometheus alert rules for tasks and schedules that are overdue, and for failing or unowned partitions. Load them beside alerts.yaml, and adjust the thresholds.
 groups:
   - name: quorate-overdue
     rules:
@@ -60,6 +60,13 @@ groups:
         labels: { severity: critical }
         annotations:
           summary: "The handlers of {{ $value }} partitions of {{ $labels.quorate_partitions_name }} keep failing. The dashboard shows their process and error."
+      # A handover leaves a partition without an owner for a moment.
+      - alert: QuoratePartitionsUnowned
+        expr: max by (namespace, quorate_partitions_name) (quorate_partitions_unowned) > 0
+        for: 1m
+        labels: { severity: critical }
+        annotations:
+          summary: "{{ $value }} partitions of {{ $labels.quorate_partitions_name }} have no owner. `quorate partitions list` shows the processes that have joined."
       - alert: QuorateScheduleOverdue
         expr: max by (namespace, quorate_schedule_name) (quorate_schedule_overdue_seconds) > 60
         for: 2m

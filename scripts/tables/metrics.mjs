@@ -1,6 +1,7 @@
 // The tables of metrics, from the client's instruments and from what a member exports.
 import {
   CALL_TIME,
+  CALLBACK_TIME,
   KEY_WAIT,
   LOCK_WAIT,
   OBSERVED,
@@ -21,10 +22,8 @@ const PREFIX = /^(etcd_(network_snapshot|debugging_mvcc|[a-z]+)|grpc_server|[a-z
 const byText = (a, b) => a.localeCompare(b, "en");
 
 function clientTable() {
-  const histograms = [LOCK_WAIT, CALL_TIME, OWNER_WAIT, KEY_WAIT, QUEUE_TIME, RUN_TIME, STEP_TIME].map((each) => [
-    each.name,
-    { ...each, type: "histogram", unit: "s" },
-  ]);
+  const timings = [LOCK_WAIT, CALL_TIME, OWNER_WAIT, KEY_WAIT, CALLBACK_TIME, QUEUE_TIME, RUN_TIME, STEP_TIME];
+  const histograms = timings.map((each) => [each.name, { ...each, type: "histogram", unit: "s" }]);
   const rows = [...Object.entries(OBSERVED), ...histograms]
     .sort(([a], [b]) => byText(a, b))
     .map(([name, { type, unit, description }]) => [

@@ -34,6 +34,7 @@ import { Latch } from "../client/coordination/latch.ts";
 import { Group, type GroupOptions } from "../client/coordination/membership.ts";
 import { type MultiHold, MultiLock, type MultiLockOptions } from "../client/coordination/multi-lock.ts";
 import { Mutex, type MutexOptions } from "../client/coordination/mutex.ts";
+import { LocalCalls } from "../client/coordination/partitions/local-calls.ts";
 import { surveyOwnership } from "../client/coordination/partitions/ownership.ts";
 import { Partitions, type PartitionsOptions } from "../client/coordination/partitions/partitions.ts";
 import { RankedElection, type RankedElectionOptions } from "../client/coordination/ranked-election.ts";
@@ -187,7 +188,10 @@ export class Quorate implements AsyncDisposable {
     this.#topics = topicServices(this.#session, this.#writers);
     this.tasks = new Tasks(this.#session, this.#writers);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));
-    rememberPartitions(store, (call, used) => surveyOwnership(store, call, used));
+    rememberPartitions(store, {
+      read: (call, used) => surveyOwnership(store, call, used),
+      loadsOf: (names) => LocalCalls.of(store).loadsOf(names),
+    });
     this.sagas = new Sagas(this.#session);
     this.tcc = new Tcc(this.#session);
     this.services = new Services(this.#session);

@@ -55,6 +55,11 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       async () => (await import("./commands/elect.ts")).addElect,
     ],
     ["counter", "read and update distributed counters", async () => (await import("./commands/counter.ts")).addCounter],
+    [
+      "partitions",
+      "list the owners of partitions, or find the owner of a key",
+      async () => (await import("./commands/partitions.ts")).addPartitions,
+    ],
   ],
   "Queues, tasks and workflows:": [
     ["queue", "send and receive durable messages", async () => (await import("./commands/queue.ts")).addQueue],

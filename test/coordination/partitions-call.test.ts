@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Outcome } from "../../src/client/coordination/testing/participants.ts";
+import { Cache } from "../../src/client/kv/cache.ts";
 import { Fleet, ignore, TTL_MS } from "./partition-fleet.ts";
 
 process.removeAllListeners("warning");
@@ -162,4 +163,36 @@ test("a waiting call fails when its client closes, and with another count than t
   await fleet.runUntil(caller.q.close());
   await fleet.start(A);
   assert.deepEqual([closed.code, mismatched.code], ["CLOSED", "MISMATCH"]);
+});
+
+test("a call that gives up names the owner and the connection's error", async () => {
+  const { fleet, call } = startCaller();
+  await fleet.start(A);
+  const messageOf = (send, idempotent = false) =>
+    fleet.runUntil(call(send, { timeoutMs: 2_000, idempotent }).catch(({ code, message }) => `${code} ${message}`));
+  const error = refused("10.0.0.1", 8080);
+  error.cause.message = "connect ECONNREFUSED";
+  assert.match(
+    await messageOf(() => Promise.reject(error)),
+    /^NO_INSTANCE .* went to http:\/\/10\.0\.0\.1:8080 \(fetch failed: connect ECONNREFUSED\)/,
+  );
+  assert.match(await messageOf(forever), /^OUTCOME_UNKNOWN .* sent to http:\/\/10\.0\.0\.1:8080 \(no response\)/);
+  const ofBun = Object.assign(new TypeError("Unable to connect"), { code: "ECONNREFUSED", path: `${A}/` });
+  assert.match(await messageOf(() => Promise.reject(ofBun), true), /^OUTCOME_UNKNOWN .*8080 \(Unable to connect\)/);
+  assert.equal(await messageOf(() => Promise.reject(ofBun)), "ECONNREFUSED Unable to connect");
+});
+
+test("a move wakes only the calls that wait for its partition", async (t) => {
+  const { fleet, caller, call } = startCaller();
+  const outcome = new Outcome(call(({ value }) => value));
+  await fleet.advance(100);
+  const { kv } = fleet.connect().q;
+  const reads = t.mock.method(Cache.prototype, "get");
+  for (const key of ["owner/1", "owner/2", "member/m"])
+    await fleet.runUntil(kv.put(`partitions/rooms//${key}`, `m ${B}`));
+  await fleet.advance(100);
+  assert.equal(reads.mock.callCount(), 0);
+  await fleet.runUntil(caller.q.kv.put("partitions/rooms//owner/0", `m ${A}`));
+  await fleet.advance(100);
+  assert.equal(outcome.value, A);
 });

@@ -2,6 +2,7 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
 import { Outcome } from "../../src/client/coordination/testing/participants.ts";
+import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { Fleet, ignore, TTL_MS, untilAborted } from "./partition-fleet.ts";
 
 process.removeAllListeners("warning");
@@ -174,4 +175,47 @@ test("a handler that has thrown starts again only after the callbacks of its pre
   assert.equal(starts, 1);
   await fleet.advance(200);
   assert.equal(await rooms.run("b", () => starts), 2);
+});
+
+test("a timeout gives the number of waiting calls and the age of the running one", async () => {
+  const { fleet, rooms } = await startOwner();
+  for (let calls = 0; calls < 500; calls++) rooms.run("a", forever).catch(ignore);
+  await fleet.advance(5_000);
+  await assert.rejects(fleet.runUntil(rooms.run("a", assert.fail, { timeoutMs: 100 })), {
+    code: "TIMEOUT",
+    retryable: true,
+    message: /timed out after 100 ms .* has run for 51\d\d ms \(waiting calls: 500, with this one\)/,
+  });
+  const inner = new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, "of another call");
+  const isInner = (error) => error === inner;
+  await assert.rejects(rooms.run("a", assert.fail, { signal: AbortSignal.abort(inner) }), isInner);
+  await assert.rejects(
+    rooms.run("b", () => Promise.reject(inner), { timeoutMs: 100 }),
+    isInner,
+  );
+});
+
+test("a callback that blocks its key for 30 s warns once, even if no further call arrives", async () => {
+  const { fleet, rooms } = await startOwner();
+  for (const key of ["alone", "é", "é", "é"]) rooms.run(key, forever).catch(ignore);
+  await fleet.advance(29_000);
+  assert.deepEqual(fleet.warned("KEY_BLOCKED"), []);
+  await fleet.advance(120_000);
+  assert.equal(fleet.warned("KEY_BLOCKED").length, 1);
+  assert.match(fleet.warnings[0], /the key "é" in partition 0 of partitions "rooms" .* 3000\d ms \(waiting calls: 2\)/);
+  rooms.run("alone", forever).catch(ignore);
+  await fleet.advance(10);
+  assert.equal(fleet.warned('the key "alone"').length, 1);
+});
+
+test("an overloaded key warns, but neither a long batch nor callbacks of 20 s do", async () => {
+  const { fleet, owner, rooms } = await startOwner();
+  const batch = (key, length, ms) => Array.from({ length }, () => rooms.run(key, () => owner.sleep(ms)));
+  await fleet.runUntil(Promise.all([...batch("batch", 50, 1_000), ...batch("slow", 3, 20_000)]));
+  assert.deepEqual(fleet.warned("KEY_BLOCKED"), []);
+  for (let seconds = 0; seconds < 90; seconds++) {
+    void batch("busy", 2, 1_000);
+    await fleet.advance(1_000);
+  }
+  assert.equal(fleet.warned('the key "busy"').length, 1);
 });

@@ -5,7 +5,7 @@ import { setTimeout as delay } from "node:timers/promises";
 import type { Quorate } from "../../src/index.ts";
 import { RoomOwner } from "./room-owner.ts";
 
-/** How long the manual tells an owner to keep responding with status 421. */
+/** The least time for which the manual tells an owner to keep responding with status 421. */
 const LINGER_MS = 2_000;
 const OPTIONS = { connectTimeoutMs: 60_000, timeoutMs: 60_000 } as const;
 

@@ -38,6 +38,11 @@ export const KEY_WAIT: Timing = {
   description: "Time until a key's callback started or was refused",
   buckets: BUCKETS,
 };
+export const CALLBACK_TIME: Timing = {
+  name: "quorate.partitions.run.duration",
+  description: "Time of a key's callback",
+  buckets: BUCKETS,
+};
 export const QUEUE_TIME: Timing = {
   name: "quorate.task.queue.duration",
   description: "Time from becoming ready until the handler started",
@@ -75,6 +80,17 @@ export const OBSERVED = {
     type: "gauge",
     unit: "{partition}",
     description: "Partitions whose handler keeps failing",
+  },
+  "quorate.partitions.owned": { type: "gauge", unit: "{partition}", description: "Partitions that this process owns" },
+  "quorate.partitions.run.oldest.age": {
+    type: "gauge",
+    unit: "s",
+    description: "Time of the longest current callback in this process",
+  },
+  "quorate.partitions.run.waiting": {
+    type: "gauge",
+    unit: "{call}",
+    description: "Calls that wait for their key in this process",
   },
   "quorate.partitions.unowned": { type: "gauge", unit: "{partition}", description: "Partitions without an owner" },
   "quorate.partitions.unreadable": { type: "gauge", unit: "", description: "1 if not all partitions could be read" },

@@ -3,7 +3,7 @@ import type { Meter, MeterProvider } from "@opentelemetry/api";
 import type { Destination } from "./attributes.ts";
 import { addLostSessions, readCounters } from "./counters.ts";
 import { type Attributes, OBSERVED, type Sample, type Timing } from "./instruments.ts";
-import { readPartitions, rememberPartitionsName } from "./partition-metrics.ts";
+import { readPartitionLoads, readPartitions, rememberPartitionsName } from "./partition-metrics.ts";
 import { type Client, type Countable, readDepths, rememberQueue } from "./queue-depth.ts";
 import { guarded, registry, SCOPE } from "./registry.ts";
 import { readSchedules } from "./schedule-metrics.ts";
@@ -63,7 +63,7 @@ export function observeDepth(client: Client, destination: Destination, queue: Co
   observeClient(client);
 }
 
-/** Reports the unowned and failing partitions of `name` until `client` closes. Idempotent. */
+/** Reports the partitions of `name` until `client` closes. Idempotent. */
 export function observePartitions(client: Client, name: string): void {
   rememberPartitionsName(client, name);
   observeClient(client);
@@ -83,7 +83,7 @@ export function countLostSessions(backend: string, count: number): void {
 /** Reads all gauges and counters. */
 export async function collect(clients: readonly Client[], warn: (message: string) => void): Promise<Sample[]> {
   const gauges = await Promise.all([readDepths, readSchedules, readPartitions].map((read) => read(clients, warn)));
-  return [...gauges.flat(), ...readCounters()];
+  return [...gauges.flat(), ...readPartitionLoads(clients), ...readCounters()];
 }
 
 function forgetClosed(clients: Set<Client>): Set<Client> {

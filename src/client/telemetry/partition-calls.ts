@@ -3,7 +3,7 @@ import type { Attributes, Context, Span } from "@opentelemetry/api";
 import type { Clock } from "../../environment.ts";
 import { errorType } from "./attributes.ts";
 import { partitionCounters, type RepetitionReason } from "./counters.ts";
-import { CALL_TIME, KEY_WAIT, OWNER_WAIT, type Timing } from "./instruments.ts";
+import { CALL_TIME, CALLBACK_TIME, KEY_WAIT, OWNER_WAIT, type Timing } from "./instruments.ts";
 import { TimingSeries, timingTarget } from "./meter.ts";
 import { activeContext, guarded, registry, runIn, SCOPE, withSpan } from "./registry.ts";
 import { endAfter } from "./tracing.ts";
@@ -27,11 +27,11 @@ export class PartitionCallTelemetry {
 
   /** Observes a routed call, with all its attempts. */
   call<T>(call: () => Promise<T>): Promise<T> {
-    return this.#timed(CALL_TIME, this.#traced("route", call));
+    return this.#timed(CALL_TIME, () => this.#traced("route", call));
   }
 
   waitForOwner<T>(wait: () => Promise<T>): Promise<T> {
-    const waiting = this.#timed(OWNER_WAIT, wait());
+    const waiting = this.#timed(OWNER_WAIT, wait);
     const span = this.#span && this.#startSpan("wait", withSpan(activeContext(), this.#span));
     return span === undefined ? waiting : endAfter(span, () => waiting);
   }
@@ -45,7 +45,7 @@ export class PartitionCallTelemetry {
     });
   }
 
-  /** Observes a call of `run()`, which must report the end of its wait with `noteStart`. */
+  /** Observes a call of `run()`, which must start its callback with `callback`. */
   run<T>(run: () => Promise<T>): Promise<T> {
     const running = this.#traced("run", run);
     if (timingTarget() === undefined) return running;
@@ -55,10 +55,11 @@ export class PartitionCallTelemetry {
     return running;
   }
 
-  noteStart(): void {
+  callback<T>(run: () => Promise<T>): Promise<T> {
     this.#hasStarted = true;
     if (timingTarget() !== undefined) this.#record(KEY_WAIT, this.#startedAt);
     this.#addEvent("quorate.partitions.start");
+    return this.#timed(CALLBACK_TIME, run);
   }
 
   #traced<T>(operation: string, run: () => Promise<T>): Promise<T> {
@@ -80,9 +81,10 @@ export class PartitionCallTelemetry {
     if (this.#span !== undefined) guarded(() => this.#span?.addEvent(name, attributes));
   }
 
-  #timed<T>(timing: Timing, promise: Promise<T>): Promise<T> {
-    if (timingTarget() === undefined) return promise;
+  #timed<T>(timing: Timing, run: () => Promise<T>): Promise<T> {
+    if (timingTarget() === undefined) return run();
     const startedAt = this.#clock.now();
+    const promise = run();
     promise.then(
       () => this.#record(timing, startedAt),
       (error: unknown) => this.#record(timing, startedAt, errorType(error)),

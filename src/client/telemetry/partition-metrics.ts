@@ -1,4 +1,7 @@
-/** Reports partitions that have no owner or are failing. They are read from the store, so no owner needs to run. */
+/**
+ * Reports this process's partitions and calls, and the partitions that have no owner or are failing. Those are read from
+ * the store, so no owner needs to run.
+ */
 import type { CallOptions } from "../connection/store.ts";
 import { messageOf } from "../context/error-message.ts";
 import { MAX_NAMES, type Sample } from "./instruments.ts";
@@ -13,12 +16,25 @@ interface Survey {
   readonly isTruncated: boolean;
 }
 
-type Source = (options: CallOptions, used: Iterable<string>) => Promise<Survey>;
+/** What one client does for one set of partitions. */
+export interface PartitionLoad {
+  readonly name: string;
+  readonly owned: number;
+  /** The calls of `run()` that wait for their key. */
+  readonly waiting: number;
+  /** The age of the oldest running callback, or 0. */
+  readonly oldestMs: number;
+}
 
-const sources = new WeakMap<Client, { readonly read: Source; readonly used: Set<string> }>();
+interface Source {
+  readonly read: (options: CallOptions, used: Iterable<string>) => Promise<Survey>;
+  readonly loadsOf: (names: readonly string[]) => readonly PartitionLoad[];
+}
 
-export function rememberPartitions(client: Client, read: Source): void {
-  if (!sources.has(client)) sources.set(client, { read, used: new Set() });
+const sources = new WeakMap<Client, Source & { readonly used: Set<string> }>();
+
+export function rememberPartitions(client: Client, source: Source): void {
+  if (!sources.has(client)) sources.set(client, { ...source, used: new Set() });
 }
 
 /** A role with access to only its own names cannot list them. */
@@ -26,6 +42,23 @@ export function rememberPartitionsName(client: Client, name: string): void {
   const used = sources.get(client)?.used;
   // One more than is reported, for the warning.
   if (used !== undefined && used.size <= MAX_NAMES) used.add(name);
+}
+
+/** Makes no request, so it also reports during an outage. */
+export function readPartitionLoads(clients: readonly Client[]): Sample[] {
+  const loads = clients.flatMap((client) => {
+    const source = sources.get(client);
+    return source?.loadsOf([...source.used].slice(0, MAX_NAMES)) ?? [];
+  });
+  return [...Map.groupBy(loads, ({ name }) => name)].flatMap(([name, ofClients]): Sample[] => {
+    const attributes = { "quorate.partitions.name": name };
+    const sumOf = (field: "owned" | "waiting"): number => ofClients.reduce((sum, load) => sum + load[field], 0);
+    return [
+      ["quorate.partitions.owned", attributes, sumOf("owned")],
+      ["quorate.partitions.run.waiting", attributes, sumOf("waiting")],
+      ["quorate.partitions.run.oldest.age", attributes, Math.max(...ofClients.map(({ oldestMs }) => oldestMs)) / 1_000],
+    ];
+  });
 }
 
 export async function readPartitions(clients: readonly Client[], warn: (message: string) => void): Promise<Sample[]> {

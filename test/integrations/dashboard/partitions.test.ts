@@ -14,7 +14,7 @@ test("the dashboard pages through partitions, unowned ones first", async () => {
     const holds = new Map();
     void other.q
       .partitions("é", { count: 66 })
-      .own(({ partition, hold }) => holds.set(partition, hold), { value: "ü 1" });
+      .own(({ partition, hold }) => holds.set(partition, hold), { value: "ü 1", instanceId: "pod ü" });
     await sleep(1_000);
     other.process.kill();
     await q.kv.delete("partitions/é//owner/65");
@@ -28,9 +28,18 @@ test("the dashboard pages through partitions, unowned ones first", async () => {
     const { fence, session } = holds.get(0);
     assert.deepEqual(first?.rows.slice(0, 2), [
       { partition: 65, owner: null },
-      { partition: 0, owner: { value: "ü 1", fence: String(fence), lease: session.id.toString(16) } },
+      {
+        partition: 0,
+        owner: { value: "ü 1", instanceId: "pod ü", fence: String(fence), lease: session.id.toString(16) },
+      },
     ]);
     assert.deepEqual([first?.next, last?.rows.map((row) => row.partition), last?.next], [64, [63, 64], null]);
+    const key = "zoë @ home";
+    const found = (await getLock.run({ kind: "partitions", name: "é", key }, context)).partitions?.page;
+    assert.deepEqual(
+      found?.rows.map(({ partition, owner }) => [partition, owner?.instanceId]),
+      [[q.partitions("é", { count: 66 }).partitionOf(key), "pod ü"]],
+    );
     await assert.rejects(page("other"), { status: 404 });
   };
   await world.runUntil(scenario());

@@ -46,6 +46,8 @@ test("calls, repetitions and waits have metrics", async () => {
     'call_repetitions_total{reason="unreachable"} 0',
     "call_wait_duration_seconds_count{} 1",
     "call_wait_duration_seconds_sum{} 2",
+    "run_duration_seconds_count{} 2",
+    "run_duration_seconds_sum{} 4",
     'run_wait_duration_seconds_count{error_type="NOT_OWNER"} 1',
     "run_wait_duration_seconds_count{} 2",
     'run_wait_duration_seconds_sum{error_type="NOT_OWNER"} 0',
@@ -71,4 +73,34 @@ test("calls and waits have spans in the caller's trace, which omit the key", asy
     runs.flatMap(({ events }) => events.map(({ name }) => name)),
     ["quorate.partitions.start", "quorate.partitions.start"],
   );
+});
+
+test("a process reports its partitions, its waiting calls and its oldest callback, also in an outage", async () => {
+  const world = new MemoryWorld();
+  const [{ q, store, sleep }, other] = [addClient(world), addClient(world)];
+  const [rooms, stop, hung] = [q.partitions("load", { count: 4 }), new AbortController(), Promise.withResolvers()];
+  const monitor = createMonitor(q);
+  const read = async () => {
+    const text = await monitor.metrics();
+    const sampleOf = (name) => new RegExp(`^quorate_partitions_${name}\\{.*"load"\\} (.*)$`, "m").exec(text)[1];
+    return ["owned", "run_waiting", "run_oldest_age_seconds"].map((name) => Math.round(Number(sampleOf(name))));
+  };
+  const scenario = async () => {
+    assert.deepEqual(await read(), [0, 0, 0]);
+    const owning = rooms.own(() => undefined, { signal: stop.signal });
+    await sleep(1_000);
+    for (const key of ["a", "a", "a", "b", "b"]) void rooms.run(key, () => hung.promise);
+    await sleep(7_000);
+    void rooms.run("c", () => hung.promise);
+    assert.deepEqual(await read(), [4, 3, 7]);
+    hung.resolve();
+    void other.q.partitions("load", { count: 4 }).own(() => undefined);
+    await sleep(1_000);
+    assert.deepEqual(await read(), [2, 0, 0]);
+    stop.abort();
+    await owning;
+    store.faults.refuse(60_000);
+    assert.deepEqual(await read(), [0, 0, 0]);
+  };
+  await world.runUntil(scenario());
 });

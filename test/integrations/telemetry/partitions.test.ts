@@ -16,7 +16,7 @@ function scenario(name, body) {
     const read = async () =>
       Object.fromEntries(
         (await collect([client.store], (message) => void warnings.push(message)))
-          .filter(([metric]) => metric.startsWith("quorate.partitions."))
+          .filter(([metric]) => /^quorate\.partitions\.(unowned|unreadable)$/.test(metric))
           .map(([, labels, value]) => [labels["quorate.partitions.name"] ?? "unreadable", value]),
       );
     await world.runUntil(body({ ...client, t, other: addClient(world), read, warnings }));

@@ -29,6 +29,8 @@ export interface Admission {
 
 /** The partitions of one name that admit callbacks in this client. */
 export interface Admissions {
+  /** Adds a partition to the metrics, until the result is disposed. */
+  countAsOwned(): Disposable;
   set(partition: number, admission: Admission): void;
   delete(partition: number, admission: Admission): void;
 }

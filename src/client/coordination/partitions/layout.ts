@@ -40,6 +40,11 @@ export function partitionsLayout(name: string): PartitionsLayout {
   };
 }
 
+/** The result must never change, because applications store state by partition. */
+export function partitionOfKey(key: string | Uint8Array, count: number): number {
+  return murmur3(key, 0) % count;
+}
+
 /** Begins the IDs of an instance's members. It is a hash, because every owner's key repeats the ID. */
 export function instancePrefix(instanceId: string): string {
   return `${[0, 1].map((seed) => murmur3(instanceId, seed).toString(16).padStart(8, "0")).join("")}-`;

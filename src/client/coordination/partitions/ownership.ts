@@ -59,18 +59,25 @@ export async function surveyOwnership(
   known: Iterable<string> = [],
 ): Promise<{ readonly sets: readonly Ownership[]; readonly isTruncated: boolean }> {
   using ctx = new OperationContext(store.clock, options);
-  const listed = await listSets(store, ctx).catch(nullIfDenied);
+  const listed = await listSets(store, ctx, MAX_NAMES).catch(nullIfDenied);
   const names = [...new Set([...known, ...(listed?.names ?? [])])];
   const reads = names.slice(0, MAX_NAMES).map((name) => readOwnership(store, name, ctx).catch(nullIfDenied));
   const sets = (await Promise.all(reads)).filter((set) => set !== null);
   return { sets, isTruncated: names.length > MAX_NAMES || listed?.more === true };
 }
 
-/** An application can have its own keys under the prefix, and `listNames` would make a request for each of them. */
-async function listSets(store: Store, ctx: OperationContext): Promise<{ names: string[]; more: boolean }> {
+/**
+ * Lists the names of the sets, and stops after about `limit` names or pages. An application can have its own keys under
+ * the prefix, and `listNames` would make a request for each of them.
+ */
+export async function listSets(
+  store: Store,
+  ctx: OperationContext,
+  limit: number,
+): Promise<{ names: string[]; more: boolean }> {
   const names: string[] = [];
   let from = PREFIX;
-  for (let pages = 0; pages <= MAX_NAMES && names.length <= MAX_NAMES; pages++) {
+  for (let pages = 0; pages <= limit && names.length <= limit; pages++) {
     const request = rangeRequest(from, { rangeEnd: prefixEnd(PREFIX), limit: PAGE_SIZE, keysOnly: true, maxCount: 0 });
     const { kvs, more } = await ctx.race(store.range(request, ctx.callOptions()));
     for (const { key } of kvs) {

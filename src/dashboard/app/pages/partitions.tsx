@@ -20,8 +20,8 @@ import {
 } from "../components/index.ts";
 
 export function PartitionsPage(): ReactNode {
-  const { name, prefix } = useParams();
-  return name === undefined ? <SetList prefix={prefix} /> : <Owners name={name} />;
+  const { name, prefix, key } = useParams();
+  return name === undefined ? <SetList prefix={prefix} /> : <Owners name={name} searched={key} />;
 }
 
 function SetList({ prefix }: { prefix: string | undefined }): ReactNode {
@@ -73,11 +73,16 @@ function SetList({ prefix }: { prefix: string | undefined }): ReactNode {
   );
 }
 
-function Owners({ name }: { name: string }): ReactNode {
-  const pager = usePager<number>(name);
-  const live = useLive("getLock", { kind: "partitions", name, offset: pager.cursor });
+function Owners({ name, searched }: { name: string; searched: string | undefined }): ReactNode {
+  const pager = usePager<number>(JSON.stringify([name, searched]));
+  const live = useLive("getLock", { kind: "partitions", name, offset: pager.cursor, key: searched });
+  const search = (text: string): void => navigate("partitions", { name, key: text === "" ? undefined : text });
   return (
-    <Page title={name} crumbs={[{ label: "Partitions", href: href("partitions") }]}>
+    <Page
+      title={name}
+      crumbs={[{ label: "Partitions", href: href("partitions") }]}
+      actions={<Search label="Find a key's owner" value={searched} onSearch={search} />}
+    >
       <Loaded live={{ ...live, data: live.data?.partitions }}>
         {({ count, unowned, failing = 0, members, page }) => (
           <>
@@ -91,7 +96,10 @@ function Owners({ name }: { name: string }): ReactNode {
               <Stat label="Unowned" value={formatCount(unowned)} tone={unowned > 0 ? "bad" : undefined} />
               <Stat label="Failing" value={formatCount(failing)} tone={failing > 0 ? "bad" : undefined} />
             </Stats>
-            <Card title="Owners">
+            <Card
+              title={searched === undefined ? "Owners" : `Owner of the key ${JSON.stringify(searched)}`}
+              actions={searched !== undefined && <a href={href("partitions", { name })}>All partitions</a>}
+            >
               <Table
                 label="Owners"
                 rows={page?.rows ?? []}
@@ -112,6 +120,7 @@ function Owners({ name }: { name: string }): ReactNode {
                       </>
                     ),
                   },
+                  { header: "Instance", cell: ({ owner }) => owner?.instanceId ?? "–" },
                   { header: "Lease", cell: ({ owner }) => <code className="muted">{owner?.lease ?? "–"}</code> },
                   { header: "Fencing token", numeric: true, cell: ({ owner }) => owner?.fence ?? "–" },
                 ]}

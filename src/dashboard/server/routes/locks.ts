@@ -41,14 +41,15 @@ export const listLocks: Query<Listing & { kind: LockKind | "partitions" }, Paged
   },
 );
 
-/** `offset` selects a page of partitions. */
-export const getLock: Query<{ kind: LockKind | "partitions"; name: string; offset?: number }, LockView> = query(
-  { kind: KIND, name: required(is.text), offset: is.integer(0) },
-  async ({ kind, name, offset = 0 }, context) =>
-    kind === "partitions"
-      ? viewOfPartitions(await partitionOwners(name, offset, context))
-      : viewOf(name, await claimsOf(kind, name, context), MAX_CLAIMS),
-);
+/** `offset` selects a page of partitions, and `key` the partition of that key. */
+export const getLock: Query<{ kind: LockKind | "partitions"; name: string; offset?: number; key?: string }, LockView> =
+  query(
+    { kind: KIND, name: required(is.text), offset: is.integer(0), key: is.text },
+    async ({ kind, ...selection }, context) =>
+      kind === "partitions"
+        ? viewOfPartitions(await partitionOwners(selection, context))
+        : viewOf(selection.name, await claimsOf(kind, selection.name, context), MAX_CLAIMS),
+  );
 
 function viewOfPartitions(partitions: PartitionsView): LockView {
   return { name: partitions.name, holders: partitions.count - partitions.unowned, waiters: 0, claims: [], partitions };

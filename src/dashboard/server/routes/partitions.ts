@@ -1,25 +1,17 @@
 /** Describes a set of partitions for the routes in `locks.ts`: each partition is a lock. */
-import { decodeOwner, partitionsLayout } from "../../../client/coordination/partitions/layout.ts";
+import { partitionOfKey, partitionsLayout } from "../../../client/coordination/partitions/layout.ts";
+import { type PartitionReport, readOwners } from "../../../client/coordination/partitions/owner-report.ts";
 import { type Ownership, readOwnership } from "../../../client/coordination/partitions/ownership.ts";
-import { readKeys } from "../../../client/kv/multi-read.ts";
 import { prefixEnd, rangeRequest } from "../../../client/kv/requests.ts";
-import { textOf } from "../../../shared/wire/byte-string.ts";
 import { HttpError } from "../http.ts";
 import type { Context } from "../route.ts";
 import { type Listing, namedObjects, type Paged } from "./key-tree.ts";
-
-interface PartitionRow {
-  readonly partition: number;
-  readonly owner: { readonly value: string; readonly fence: string; readonly lease: string } | null;
-  /** Set if the owner's handler keeps failing. The error is "" if it was not stored. */
-  readonly failure?: { readonly error: string };
-}
 
 export interface PartitionsView extends Omit<Ownership, "failures"> {
   /** The number of partitions whose handler keeps failing. Absent if there are none. */
   readonly failing?: number;
   /** A page of the partitions: first the unowned ones, then the failing ones. Absent in a list. */
-  readonly page?: { readonly rows: readonly PartitionRow[]; readonly next: number | null };
+  readonly page?: { readonly rows: readonly PartitionReport[]; readonly next: number | null };
 }
 
 const PAGE_SIZE = 64;
@@ -34,10 +26,18 @@ export function summaryOf({ failures, ...counts }: Ownership): PartitionsView {
   return failures.size === 0 ? counts : { ...counts, failing: failures.size };
 }
 
-export async function partitionOwners(name: string, offset: number, { q, call }: Context): Promise<PartitionsView> {
+/** With a `key`, the page has only the partition of that key. */
+export async function partitionOwners(
+  { name, offset = 0, key }: { readonly name: string; readonly offset?: number; readonly key?: string },
+  { q, call }: Context,
+): Promise<PartitionsView> {
   const set = await readOwnership(q.store, name, call);
   if (set === null)
     throw new HttpError(404, "NOT_FOUND", `no partitions are named ${JSON.stringify(name)}: check the name`);
+  if (key !== undefined) {
+    const rows = await readOwners(q.store, set, [partitionOfKey(key, set.count)], call);
+    return { ...summaryOf(set), page: { rows, next: null } };
+  }
   const { owners } = partitionsLayout(name);
   const keyOf = (partition: number): string => `${owners}${partition}`;
   const request = rangeRequest(owners, { rangeEnd: prefixEnd(owners), keysOnly: true, limit: set.count, maxCount: 0 });
@@ -50,15 +50,6 @@ export async function partitionOwners(name: string, offset: number, { q, call }:
   const shown = Array.from({ length: set.count }, (_, partition) => partition)
     .sort((a, b) => rankOf(a) - rankOf(b))
     .slice(offset, end);
-  const locks = await readKeys(q.store, shown.map(keyOf), call);
-  const rows = shown.map((partition): PartitionRow => {
-    const lock = locks.get(keyOf(partition));
-    if (lock === undefined) return { partition, owner: null };
-    const { member, value } = decodeOwner(textOf(lock.value));
-    const owner = { value, fence: String(lock.createRevision), lease: lock.lease.toString(16) };
-    const failure = set.failures.get(partition);
-    // Just after a handover, the failure is still the previous owner's.
-    return failure?.member === member ? { partition, owner, failure: { error: failure.error } } : { partition, owner };
-  });
+  const rows = await readOwners(q.store, set, shown, call);
   return { ...summaryOf(set), page: { rows, next: end < set.count ? end : null } };
 }
