@@ -7,7 +7,7 @@ import { history } from "./app/log.ts";
 import { ROOMS } from "./app/model.ts";
 import { injectFaults } from "./harness/faults.ts";
 import { readFlags } from "./harness/flags.ts";
-import { startSite } from "./harness/site.ts";
+import { startDashboard, startSite } from "./harness/site.ts";
 import { System } from "./harness/system.ts";
 import { Traffic } from "./harness/traffic.ts";
 import { verifyRoom } from "./harness/verify.ts";
@@ -18,8 +18,11 @@ const demo = new Demo();
 say(`starting the chat, with temporary data in ${demo.directory}`);
 const system = await System.start(demo);
 const url = await startSite(system);
+const dashboard = await startDashboard(system);
 console.log(`
-Chat:  ${url}
+Chat:       ${url}
+Dashboard:  ${dashboard}/
+Cluster:    ${system.cluster.join(",")}
 
 Open the chat in a browser, and kill one of its processes to watch the rooms move. Ctrl-C stops them all.
   curl ${url}/rooms/lobby -d '{"id":"my-first","user":"me","text":"Hello"}'

@@ -23,6 +23,7 @@ test(
     const chat = startSystem(t, "rooms", 6, []);
     await using browser = await launchBrowser();
     const url = await chat.printed(/Chat: +(http:\/\/127\.0\.0\.1:\d+)\n/);
+    assert.equal((await fetch(await chat.printed(/Dashboard: +(\S+)\n/))).status, 200);
     const { page, problems } = await openPage(browser, url);
     page.setDefaultTimeout(240_000);
     const shown = (hasText: string) => page.locator("#messages li", { hasText });

@@ -17,7 +17,8 @@ export function createFrontEnd(q: Quorate): (request: Request) => Promise<Respon
     return await rooms.call(
       room,
       async (owner, { signal }) => {
-        const response = await fetch(`${owner.value}/rooms/${room}`, { method: "POST", body, signal });
+        const url = `${owner.value}/rooms/${encodeURIComponent(room)}`;
+        const response = await fetch(url, { method: "POST", body, signal });
         // The body is read inside the call, so that an owner that freezes after its headers is abandoned too.
         return Response.json(await response.json(), { status: response.status });
       },

@@ -1,4 +1,5 @@
 /** Checks the requests that the front end and the owners get. */
+import querystring from "node:querystring";
 import { z } from "zod";
 import { Draft, ROOMS } from "./model.ts";
 
@@ -10,7 +11,9 @@ export function refuse(status: number, error: string): Response {
 
 /** Returns the room of a path that ends with `/rooms/ROOM`, or a refusal. */
 export function readRoom({ url }: Request): string | Response {
-  const [, room = ""] = /\/rooms\/(\w+)$/.exec(new URL(url).pathname) ?? [];
+  const [, encoded = ""] = /\/rooms\/([^/]+)$/.exec(new URL(url).pathname) ?? [];
+  // Unlike `decodeURIComponent`, it does not throw for a malformed path.
+  const room = querystring.unescape(encoded);
   return ROOMS.includes(room) ? room : refuse(404, `use /rooms/ROOM, with one of ${ROOMS.join(", ")}`);
 }
 

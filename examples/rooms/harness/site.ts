@@ -1,9 +1,10 @@
-/** The chat's address. It serves the page, and passes every other request to the front end. */
+/** The chat's address, which serves the page and passes every other request to the front end, and the dashboard's. */
 import { once } from "node:events";
 import { readFile } from "node:fs/promises";
-import { createServer } from "node:http";
+import { createServer, type Server } from "node:http";
 import type { AddressInfo } from "node:net";
 import { nodeListener } from "quorate";
+import { createDashboard } from "quorate/dashboard";
 import { refuseOtherSites } from "../../bank/app/other-sites.ts";
 import { createFrontEnd } from "../app/front-end.ts";
 import type { System } from "./system.ts";
@@ -35,6 +36,15 @@ export async function startSite(system: System): Promise<string> {
       return response;
     }),
   );
+  return await listen(server);
+}
+
+/** Returns the dashboard's URL. */
+export function startDashboard({ q }: System): Promise<string> {
+  return listen(createServer(createDashboard({ client: q })));
+}
+
+async function listen(server: Server): Promise<string> {
   await once(server.listen(0, "127.0.0.1"), "listening");
   return `http://127.0.0.1:${(server.address() as AddressInfo).port}`;
 }

@@ -9,12 +9,12 @@ import { ROOMS, roomsOf } from "../app/model.ts";
 
 export class System {
   readonly q: Quorate;
+  readonly cluster: readonly string[];
   /** Every process of the chat, including those that were stopped. */
   readonly started: Supervised[] = [];
   /** The processes that should own rooms, the oldest first. */
   readonly owners: Set<Supervised> = new Set();
   readonly #demo: Demo;
-  readonly #cluster: readonly string[];
 
   static async start(demo: Demo): Promise<System> {
     // The other processes reuse what this one has compiled.
@@ -33,12 +33,12 @@ export class System {
   private constructor(demo: Demo, cluster: readonly string[], q: Quorate) {
     this.q = q;
     this.#demo = demo;
-    this.#cluster = cluster;
+    this.cluster = cluster;
   }
 
   add(): Supervised {
     const name = `chat-${this.started.length + 1}`;
-    const owner = new Supervised(this.#demo, name, ["rooms/harness/owner-process", name, ...this.#cluster]);
+    const owner = new Supervised(this.#demo, name, ["rooms/harness/owner-process", name, ...this.cluster]);
     this.started.push(owner);
     this.owners.add(owner);
     return owner;

@@ -69,7 +69,10 @@ export class Traffic {
 
   #send(room: string, draft: Draft): Promise<Message> {
     return until(`${room} to acknowledge ${draft.id}`, async () => {
-      const response = await fetch(`${this.#url}/rooms/${room}`, { method: "POST", body: JSON.stringify(draft) });
+      const response = await fetch(`${this.#url}/rooms/${encodeURIComponent(room)}`, {
+        method: "POST",
+        body: JSON.stringify(draft),
+      });
       const body: unknown = await response.json();
       if (response.ok) return body as Message;
       this.errors++;

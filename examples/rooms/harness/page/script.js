@@ -55,7 +55,7 @@ async function refresh() {
   show($("#rooms"), rooms.map(roomLink));
   show($("#processes"), processes.map(processRow));
 
-  const messages = await request(`/rooms/${room}`, { signal: AbortSignal.timeout(10_000) });
+  const messages = await request(`/rooms/${encodeURIComponent(room)}`, { signal: AbortSignal.timeout(10_000) });
   if (room !== currentRoom()) return;
   const list = $("#messages");
   const follows = $("#room").textContent !== `# ${room}` || list.scrollHeight - list.scrollTop < list.clientHeight + 40;
@@ -82,7 +82,10 @@ $("form").addEventListener("submit", async (event) => {
   $("button").disabled = text.readOnly = true;
   $("#result").textContent = "Sending…";
   try {
-    await request(`/rooms/${room}`, { method: "POST", body: JSON.stringify({ ...draft, id: unconfirmed.id }) });
+    await request(`/rooms/${encodeURIComponent(room)}`, {
+      method: "POST",
+      body: JSON.stringify({ ...draft, id: unconfirmed.id }),
+    });
     unconfirmed = null;
     text.value = $("#result").textContent = "";
   } catch (error) {
