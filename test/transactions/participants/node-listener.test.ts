@@ -49,11 +49,12 @@ test("the headers and each chunk are sent at once, and a disconnect cancels the 
 
 test("the signal of a request that was answered never aborts", async (t) => {
   for (const body of ["text", null]) {
-    let [signal, closed] = [];
+    const closed = Promise.withResolvers();
+    let signal;
     const handler = async (request) => (({ signal } = request), new Response(body));
-    const url = await listen(t, handler, (response) => void (closed = once(response, "close")));
+    const url = await listen(t, handler, (response) => void response.on("close", closed.resolve));
     await (await fetch(url, { method: "POST", body: "unread" })).text();
-    await closed;
+    await closed.promise;
     assert.equal(signal.aborted, false);
   }
 });
@@ -140,10 +141,11 @@ test("the body may be a Node stream, as in a Response of node-fetch", async (t) 
 test("a wrapped participant finishes a commit whose coordinator has disconnected", async (t) => {
   const secret = "correct horse battery staple";
   const participant = new MemoryParticipant(new MemoryDatabase("bank"), nodeClock);
-  const [caller, committed, begin] = [new AbortController(), Promise.withResolvers(), participant.begin];
+  const [caller, committed] = [new AbortController(), Promise.withResolvers()];
+  const begin = participant.begin.bind(participant);
   let signal;
   t.mock.method(participant, "begin", async (...args) => {
-    const branch = await begin.apply(participant, args);
+    const branch = await begin(...args);
     const commitAlone = branch.commitAlone.bind(branch);
     branch.commitAlone = async (call) => {
       caller.abort();
