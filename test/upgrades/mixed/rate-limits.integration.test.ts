@@ -124,6 +124,34 @@ for (const isWaiterOld of [true, false]) {
   });
 }
 
+test(`a distant call that loses races starts no backlog in busy clients of ${LATEST}`, released, async () => {
+  await using cluster = await testCluster({ members: 1, clock: "manual" });
+  const limiterOf = (client, roundTripMs) => {
+    const { store } = client;
+    const txn = store.txn.bind(store);
+    const travel = () => new Promise((resolve) => store.clock.after(roundTripMs / 2, resolve));
+    store.txn = (...args) => travel().then(() => txn(...args).finally(travel));
+    return client.rateLimiter("a", { limit: 1e7, windowMs: 60_000 });
+  };
+  const near = [];
+  for (let n = 0; n < 3; n++) near.push(limiterOf(await connectReleased(cluster), 6));
+  const q = await cluster.connect();
+  const stop = new AbortController();
+  const distant = limiterOf(q, 120)
+    .acquire({ cost: 500, signal: stop.signal })
+    .catch(() => undefined);
+  let [waiting, hasJoined] = [0, false];
+  for (let call = 0; call < 250; call++) {
+    waiting++;
+    void near[call % 3].acquire({ cost: 1 + ((call * 17) % 40) }).then(() => waiting--);
+    await cluster.advance(12);
+    if (call % 25 === 0) hasJoined ||= (await cluster.play(q.kv.count({ prefix: "rate/a//wait/" }))) > 0;
+  }
+  assert.ok(hasJoined && waiting < 10, `joined: ${hasJoined}; ${waiting} calls wait`);
+  stop.abort();
+  await cluster.play(distant);
+});
+
 test(`a pause holds the waiters of ${LATEST} until it ends or is resumed`, released, async () => {
   await using cluster = await testCluster({ members: 1, clock: "manual" });
   const rate = { limit: 1, windowMs: 1_000 };

@@ -47,7 +47,7 @@ for (const [title, limit, interrupt] of [
     const load = { calls: 560, intervalMs: 25 };
     const waits = await steadyLoad(world, clients, load, ({ limiter }) => limiter.acquire({ cost: 1 }));
     assert.ok(Math.max(...waits.slice(-80)) < 200, `the last calls waited ${Math.max(...waits.slice(-80))} ms`);
-    assert.deepEqual(world.keys("rate/r//waiter/"), []);
+    assert.deepEqual(world.keys("rate/r//wait/"), []);
   });
 }
 

@@ -5,8 +5,8 @@
  *     window-settings              `<limit> <windowMs>` of the call that opened the window, on the same lease
  *     window.<ms>                  a further window of another length (`conflict.ts`), with its own lease and `-settings`
  *     window.pause.<ms>.<lease>    a pause; earlier releases read it as a window that is full for every limit
- *     waiter/<lease>.<n>           a client whose calls wait in order (`queue-key.ts`)
- *     wait/<lease>.<n>             the costs of those calls (`queued-costs.ts`); 0.14 reads no key before `waiter/`
+ *     wait/<lease>.<n>             a client whose calls wait in order (`queue-key.ts`), and their costs (`queued-costs.ts`)
+ *     waiter/<lease>.<n>           that client's oldest ticket, for 0.14, which reads no key that sorts before this one
  *     wait-passed                  written by each count that passes the queue, on the main window's lease
  *     left/<lease>.<n>             keeps a delayed request from creating a client's keys again
  */
@@ -15,7 +15,6 @@ import type { ByteString, KeyValue, LeaseId } from "../../../shared/wire/kv.ts";
 import { describeNamed, namePrefix } from "../../kv/names.ts";
 import { parseCounterValue } from "../counter.ts";
 import { parseSettings, type Settings } from "./conflict.ts";
-import type { QueuedClient } from "./queued-costs.ts";
 
 export const SETTINGS_SUFFIX = "-settings";
 
@@ -38,7 +37,7 @@ export interface Snapshot {
   /** Newest first, without those that a newer pause outlasts. */
   readonly pauses: readonly Pause[];
   /** Empty unless the read included them. */
-  readonly waiters: readonly QueuedClient[];
+  readonly waiters: readonly KeyValue[];
   /** Whether the latest count has passed the queue. False unless the read included the queue. */
   readonly isLastCountPass: boolean;
 }
@@ -71,16 +70,16 @@ export class LimiterKeys {
   }
 
   get waiters(): ByteString {
+    return `${this.prefix}wait/`;
+  }
+
+  /** The waiters as 0.14 writes and reads them. No other key sorts between these and `waiters`. */
+  get oldWaiters(): ByteString {
     return `${this.prefix}waiter/`;
   }
 
   get lastPass(): ByteString {
     return `${this.prefix}wait-passed`;
-  }
-
-  /** Returns the key of the costs that belong to a `waiter/` key. */
-  costsOf(waiter: ByteString): ByteString {
-    return `${this.prefix}wait/${waiter.slice(this.waiters.length)}`;
   }
 
   pause(durationMs: number, lease: LeaseId): ByteString {
@@ -105,11 +104,13 @@ export class LimiterKeys {
     return { revision, windows, pauses: withoutOutlasted(pauses), waiters: this.parseQueue(kvs), isLastCountPass };
   }
 
-  parseQueue(kvs: readonly KeyValue[]): QueuedClient[] {
-    const waiters = kvs.filter(({ key }) => key.startsWith(this.waiters));
-    if (waiters.length === 0) return [];
-    const values = new Map(kvs.map(({ key, value }) => [key, value]));
-    return waiters.map((kv) => ({ kv, costs: values.get(this.costsOf(kv.key)) ?? null }));
+  /** Returns one key for each waiting client. */
+  parseQueue(kvs: readonly KeyValue[]): KeyValue[] {
+    const clients = new Map<string, KeyValue>();
+    for (const prefix of [this.oldWaiters, this.waiters]) {
+      for (const kv of kvs) if (kv.key.startsWith(prefix)) clients.set(kv.key.slice(prefix.length), kv);
+    }
+    return [...clients.values()];
   }
 }
 

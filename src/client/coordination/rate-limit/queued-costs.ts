@@ -3,31 +3,24 @@
  *
  * Each waiting client stores `<ticket>:<cost>` for its oldest calls, separated by spaces. An empty ticket is the key's
  * modification revision. A list may overstate the cost before a ticket, which only makes others wait for their turn.
+ * A client of 0.14 stores only its oldest ticket.
  */
 
 import type { KeyValue } from "../../../shared/wire/kv.ts";
-
-/** A client in the wait queue. */
-export interface QueuedClient {
-  /** Its `waiter/` key. */
-  readonly kv: KeyValue;
-  /** The value of its `wait/` key. Null for a client of 0.14, which has none. */
-  readonly costs: string | null;
-}
 
 export interface QueuedCost {
   readonly ticket: number;
   readonly cost: number;
 }
 
-/** Returns the ticket of the client's oldest call, from its `waiter/` key. */
+/** Returns the ticket of the client's oldest call. */
 export function ticketOf({ value, modRevision }: KeyValue): number {
-  return Number(value) || modRevision;
+  return Number.parseInt(value, 10) || modRevision;
 }
 
-/** Returns the `waiter/` key with the highest ticket below `ticket`. */
-export function nearestAhead(clients: readonly QueuedClient[], ticket: number): KeyValue | undefined {
-  const ahead = clients.map(({ kv }) => kv).filter((kv) => ticketOf(kv) < ticket);
+/** Returns the client with the highest ticket below `ticket`. */
+export function nearestAhead(clients: readonly KeyValue[], ticket: number): KeyValue | undefined {
+  const ahead = clients.filter((client) => ticketOf(client) < ticket);
   return ahead.sort((a, b) => ticketOf(a) - ticketOf(b)).at(-1);
 }
 
@@ -52,15 +45,14 @@ export function encodeCosts(
 }
 
 /** Returns the clients' costs, oldest first. An unknown cost is infinite, so that no call passes it. */
-export function costsOf(clients: readonly QueuedClient[]): QueuedCost[] {
+export function costsOf(clients: readonly KeyValue[]): QueuedCost[] {
   return clients.flatMap(decodeCosts).sort((a, b) => a.ticket - b.ticket);
 }
 
-function decodeCosts({ kv, costs }: QueuedClient): QueuedCost[] {
-  if (costs === null) return [{ ticket: ticketOf(kv), cost: Infinity }];
-  return costs.split(" ").map((entry) => {
+function decodeCosts({ value, modRevision }: KeyValue): QueuedCost[] {
+  return value.split(" ").map((entry) => {
     const [ticket, cost] = entry.split(":");
-    return { ticket: Number(ticket) || kv.modRevision, cost: Number(cost) || Infinity };
+    return { ticket: Number(ticket) || modRevision, cost: Number(cost) || Infinity };
   });
 }
 
