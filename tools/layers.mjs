@@ -9,6 +9,7 @@ export const FOLDERS = [
   "client",
   "transactions",
   "work",
+  "entities",
   "brokers",
   "server",
   "embedded",
@@ -42,7 +43,9 @@ export const MODULES = {
   "integrations/merging": { layer: 9 },
   "simulator/cluster": { layer: 9 },
   backends: { layer: 9 },
-  api: { layer: 8 },
+  api: { layer: 8, sameLayer: ["entities"] },
+  entities: { layer: 8 },
+  "entities/core": { layer: 2, pure: true },
   brokers: { layer: 8, sameLayer: ["client/drivers"] },
   "client/drivers": { layer: 8 },
   "client/coordination": { layer: 7 },
@@ -123,6 +126,7 @@ export const THROUGH_PORTS = [
   "client/kv",
   "client/context",
   "work",
+  "entities",
   "client/coordination",
   "client/discovery/registry",
   "transactions/coordinator",
@@ -141,6 +145,7 @@ export const EXCEPTIONS = {
   "src/simulator/cluster/settle.ts": ["process", "setImmediate"], // waits for all pending promise callbacks, which needs the real event loop
   "src/client/context/dates.ts": ["Date"], // copies dates; the current time is never read
   "src/client/context/replay-guard.ts": ["globalThis"], // reads QUORATE_REPLAY, which no simulation sets
+  "src/entities/calls/effects.ts": ["Date"], // a task's runAt is a date; the current time is never read
   "src/work/schedules/calendar.ts": ["Date"], // croner's API takes dates; the current time is never read
   "src/work/schedules/first-runs.ts": ["Date"], // formats a time for a warning
   "src/work/tasks/run/errors/error-copy.ts": ["Date"], // copies dates; the current time is never read

@@ -57,6 +57,7 @@ import { SharedSession } from "../client/session/shared-session.ts";
 import { observePartitions } from "../client/telemetry/meter.ts";
 import { attachMonitorSource } from "../client/telemetry/monitor-source.ts";
 import { rememberPartitions } from "../client/telemetry/partition-metrics.ts";
+import { Entities } from "../entities/entities.ts";
 import type { Logger } from "../environment.ts";
 import { checkOptions, ignoringFalsy, nested, type Rule, rule, type Spec } from "../shared/arguments/check.ts";
 import { type Classes, classesOption, registryOf } from "../shared/arguments/classes.ts";
@@ -149,6 +150,8 @@ export class Quorate implements AsyncDisposable {
   readonly kv: Kv;
   /** Background tasks, submitted by one process and run by a worker in any process. */
   readonly tasks: Tasks;
+  /** Keyed state whose calls take effect once, together with their alarms, tasks and messages. */
+  readonly entities: Entities;
   /** Schedules that submit tasks at set times. */
   readonly schedules: Schedules;
   /** Sagas: steps with compensations, for services that do not support two-phase commit. */
@@ -187,6 +190,7 @@ export class Quorate implements AsyncDisposable {
     this.#queues = queueServices(this.#session, this.#writers);
     this.#topics = topicServices(this.#session, this.#writers);
     this.tasks = new Tasks(this.#session, this.#writers);
+    this.entities = new Entities(this.#writers, this.tasks);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));
     rememberPartitions(store, {
       read: (call, used) => surveyOwnership(store, call, used),
@@ -395,6 +399,7 @@ export class Quorate implements AsyncDisposable {
     });
     options = this.#callbacks.isIdle ? given : await this.#callbacks.drain(given);
     await Promise.all([this.#session.close(options), this.#writers.close(options)]);
+    this.entities.close();
     logOf(this.store.clock).close();
     await this.store.close();
   }

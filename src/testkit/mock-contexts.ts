@@ -16,6 +16,7 @@ import type {
   TaskRequest,
   TaskStepOptions,
 } from "../work/tasks/run/workflow-context.ts";
+import { REPEATED_WORK, type RepeatedWork } from "../work/tasks/store/repeated-work.ts";
 
 /** The members to replace in `mockTask`. A method whose result type the handler chooses may resolve to any value. */
 export interface MockTaskOptions<State = unknown>
@@ -76,6 +77,7 @@ export function mockTask<State = unknown, Messages extends TaskMessages = TaskMe
     continueWith: withoutDefault("continueWith"),
   };
   Object.defineProperty(task, TASK_INFO, { get: () => task.info() });
+  Object.defineProperty(task, REPEATED_WORK, { get: (): RepeatedWork => ({ name: task.id }) });
   return replaceMembers("mockTask", task, members);
 }
 
@@ -98,6 +100,7 @@ export function mockStep(members?: Partial<RunningStep>): RunningStep {
     key: "step",
     pipe: (name, parts) => pipe(step, nodeClock, name, parts),
   };
+  Object.defineProperty(step, REPEATED_WORK, { get: (): RepeatedWork => ({ name: step.key }) });
   return replaceMembers("mockStep", step, members);
 }
 

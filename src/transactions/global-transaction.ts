@@ -8,7 +8,7 @@
 import type { Store } from "../client/connection/store.ts";
 import { hasCode, type OperationContext } from "../client/context/operation-context.ts";
 import { Kv } from "../client/kv/kv.ts";
-import type { TransactionTarget } from "../client/kv/staging.ts";
+import type { TransactionAttempt, TransactionTarget } from "../client/kv/staging.ts";
 import type { QuorateError } from "../errors.ts";
 import { invalidArgument } from "../shared/arguments/check.ts";
 import { asContext } from "../shared/arguments/context.ts";
@@ -38,6 +38,8 @@ export interface TransactionContext {
   readonly waits: ParticipantWaits;
   /** Checks that the commit protocol can use a participant, before its branch begins. */
   readonly admit?: ((participant: Participant<object>) => Promise<void>) | undefined;
+  /** Resolves when the attempt has committed or aborted. */
+  readonly ended: Promise<void>;
   /** Registers a participant, so that recovery can look it up by name. */
   register(participant: Participant<object>): void;
   /**
@@ -63,7 +65,8 @@ export interface GlobalTransaction {
   on<In, Out>(kv: Kv<In, Out>, options?: TransactionKvOptions): TransactionKv<In, Out>;
   /**
    * Returns the handle of a participant, such as a database or service. For a task type or queue, returns a handle that
-   * submits if and only if the transaction commits. All methods of a handle return promises.
+   * submits if and only if the transaction commits. For an entity type, the calls take effect with the commit.
+   * All methods of a handle return promises.
    *
    * For submitted tasks and messages:
    *
@@ -98,6 +101,8 @@ export class RunningTransaction implements GlobalTransaction {
   readonly #branches = new Map<string, Branch<object>>();
   readonly #submissions = new Map<Store, Submissions>();
   readonly #calls = new InFlightCalls();
+  #attempt: TransactionAttempt | undefined;
+  #failure: { readonly error: unknown } | null = null;
 
   constructor(context: TransactionContext) {
     this.#context = context;
@@ -126,7 +131,16 @@ export class RunningTransaction implements GlobalTransaction {
     }
     if (isTarget(target)) {
       const locking = checkedLocking(options);
-      return target.joinTransaction((store) => this.#submissionsTo(store).staging(locking));
+      this.#attempt ??= {
+        signal: this.signal,
+        onEnd: (listener) => void this.#context.ended.then(listener),
+        fail: (error) => void (this.#failure ??= { error }),
+      };
+      return target.joinTransaction(
+        (store) => this.#submissionsTo(store).staging(locking),
+        (store) => this.on(Kv.on(store), options),
+        this.#attempt,
+      );
     }
     if (isOtherDestination(target)) {
       throw invalidArgument(
@@ -143,10 +157,14 @@ export class RunningTransaction implements GlobalTransaction {
 
   /**
    * Called when the callback has ended; rejects all further calls. `unfinished` is the number of calls that the
-   * callback did not await.
+   * callback did not await, and `failure` aborts the attempt even if the callback has returned.
    */
-  finish(): { readonly enlisted: readonly EnlistedBranch[]; readonly unfinished: number } {
-    return { enlisted: [...this.#enlisted.values()], unfinished: this.#calls.end() };
+  finish(): {
+    readonly enlisted: readonly EnlistedBranch[];
+    readonly unfinished: number;
+    readonly failure: { readonly error: unknown } | null;
+  } {
+    return { enlisted: [...this.#enlisted.values()], unfinished: this.#calls.end(), failure: this.#failure };
   }
 
   /** The stores to which the callback has submitted tasks or messages. */

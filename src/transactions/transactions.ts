@@ -347,6 +347,7 @@ export class Transactions implements AsyncDisposable {
       ctx,
       waits,
       admit: attempt.admit,
+      ended,
       register: (participant) => this.#participants.set(participant.name, participant),
       storeOf: (kv) => this.#storeOf(kv),
     });
@@ -356,7 +357,8 @@ export class Transactions implements AsyncDisposable {
     } catch (error) {
       done = { error };
     }
-    const { enlisted, unfinished } = tx.finish();
+    const { enlisted, unfinished, failure } = tx.finish();
+    if ("result" in done && failure !== null) done = failure;
     if ("result" in done && unfinished > 0) done = { error: notAwaited(unfinished) };
     if (enlisted.length === 0) {
       release();

@@ -44,11 +44,15 @@ export async function readLocks(store: Store, keys: readonly KeyRange[], call: C
   const { responses, header } = await store.txn({ compare: [], success, failure: [] }, call);
   const found = success.flatMap((_, at) => rangeAt(responses, at).kvs);
   return {
-    // A lock with a lease belongs to a waiting write, or to a branch that has yet to prepare and then validates its reads.
-    prepared: found.filter(({ lease }) => lease === 0n).flatMap(decodeLock),
+    prepared: preparedAmong(found),
     writeLocked: new Set(found.flatMap(({ key }) => (key.startsWith(WRITES) ? [key.slice(WRITES.length)] : []))),
     revision: header.revision,
   };
+}
+
+/** A lock with a lease belongs to a waiting write, or to a branch that has yet to prepare and then validates its reads. */
+export function preparedAmong(locks: readonly KeyValue[]): readonly PreparedLock[] {
+  return locks.filter(({ lease }) => lease === 0n).flatMap(decodeLock);
 }
 
 function decodeLock(kv: KeyValue): readonly PreparedLock[] {

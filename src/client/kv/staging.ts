@@ -20,6 +20,11 @@ export interface StagedWrite {
   readonly append: { readonly prefix: ByteString; readonly suffix: ByteString; readonly value: ByteString } | null;
   /** Keys to put with an empty value. Any number of submissions may share them. */
   readonly wakeKeys: readonly ByteString[];
+  /**
+   * @internal The puts and wake-up keys commit with the transaction's own keys, and never wait in an outbox, so no write that
+   * follows the commit overtakes them. Such a write has no other parts.
+   */
+  readonly isImmediate?: true;
 }
 
 /**
@@ -68,8 +73,28 @@ export interface StagingInbox {
   drain(max: number, ctx: OperationContext): Promise<void>;
 }
 
-/** A task type or queue, which `tx.on()` accepts. */
+/** What a target with keys of its own needs of one attempt of a transaction. Each attempt has one such object. */
+export interface TransactionAttempt {
+  readonly signal: AbortSignal;
+  /** Calls `listener` once the attempt has committed or aborted. */
+  onEnd(listener: () => void): void;
+  /** Aborts the attempt, even if its callback returns. */
+  fail(error: unknown): void;
+}
+
+/** A store's keys in a transaction, as text. */
+export interface TransactionKeys {
+  get(key: string): Promise<{ readonly value: string } | null>;
+  put(key: string, value: string): Promise<void>;
+  delete(key: string): Promise<void>;
+}
+
+/** A task type, queue or entity type, which `tx.on()` accepts. */
 export interface TransactionTarget<Handle> {
   /** Called by `tx.on()`. Applications do not call it. */
-  joinTransaction(stagingFor: (store: Store) => Staging): Handle;
+  joinTransaction(
+    stagingFor: (store: Store) => Staging,
+    keysFor: (store: Store) => TransactionKeys,
+    attempt: TransactionAttempt,
+  ): Handle;
 }

@@ -224,7 +224,10 @@ export async function whileLocked<T>(
   }
 }
 
-export function locked({ transaction, keys }: PreparedLock, { isDenied }: WaitingWrite): QuorateError {
+export function locked(
+  { transaction, keys }: PreparedLock,
+  { isDenied }: Pick<WaitingWrite, "isDenied">,
+): QuorateError {
   const what = `${keys.rangeEnd === "" ? "the key" : "the range from"} ${JSON.stringify(textOf(keys.key))}`;
   return conflict(
     `${what} is locked by the prepared branch of the distributed transaction ${transaction}, so nothing was written: ` +

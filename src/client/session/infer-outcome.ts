@@ -10,6 +10,7 @@
 
 import {
   type Compare,
+  CompareResult,
   CompareTarget,
   type KeyValue,
   type RangeRequest,
@@ -60,7 +61,7 @@ async function inferCondition(
   revision: number,
   read: Read,
 ): Promise<boolean | null> {
-  if (target === CompareTarget.version) return null;
+  if (target === CompareTarget.version || expected.result !== CompareResult.equal) return null;
   const revisionOf = (kv: Pick<KeyValue, "createRevision" | "modRevision">): number =>
     target === CompareTarget.create ? kv.createRevision : kv.modRevision;
   // If a key's create or modification revision (whichever is compared) is older than the transaction, it has not

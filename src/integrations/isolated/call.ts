@@ -7,6 +7,7 @@ import type { UnavailableError } from "../../client/context/unavailable.ts";
 import { isError } from "../../errors.ts";
 import { CLASSES, ClassRegistry } from "../../shared/arguments/classes.ts";
 import { TASK_INFO, type TaskInfo } from "../../work/tasks/format/task/task-info.ts";
+import { type RepeatedWork, repeatedWorkOf } from "../../work/tasks/store/repeated-work.ts";
 import { runIdOf } from "../../work/tasks/worker/attempt/run-id.ts";
 import { AbortWatch } from "./abort-watch.ts";
 import { type Kind, MEMBERS } from "./contexts.ts";
@@ -54,6 +55,7 @@ export class Call {
       fields: portable<never>(fields, kind, () => undefined),
       state: kind === "task" ? stateOf(context, classes) : { value: null },
       runId: kind === "task" ? runIdOf(context) : undefined,
+      repeatedWork: withoutStore(repeatedWorkOf(context)),
       info: context[TASK_INFO],
       trace: activeTrace(),
     };
@@ -152,4 +154,8 @@ function stateOf(context: Context, classes: ClassRegistry): Outcome {
   } catch (error) {
     return { thrown: pack(error) };
   }
+}
+
+function withoutStore(work: RepeatedWork | undefined): RepeatedWork | undefined {
+  return work && { name: work.name, ...(work.task && { task: work.task }) };
 }

@@ -2,6 +2,7 @@
 
 import type { Carrier } from "../../client/telemetry/carrier.ts";
 import type { TaskInfo } from "../../work/tasks/format/task/task-info.ts";
+import type { RepeatedWork } from "../../work/tasks/store/repeated-work.ts";
 import type { Kind } from "./contexts.ts";
 import type { Packed } from "./packed-errors.ts";
 import type { Replica } from "./replicas.ts";
@@ -43,6 +44,7 @@ export interface Run {
   readonly fields: Replica;
   readonly state: Outcome;
   readonly runId: string | undefined;
+  readonly repeatedWork: RepeatedWork | undefined;
   readonly trace: Carrier | undefined;
 }
 

@@ -8,6 +8,7 @@ import type { StagedWrite } from "../../client/kv/staging.ts";
 import { wakeOps } from "../../client/session/combine-writes.ts";
 import { SharedState } from "../../client/session/shared-state.ts";
 import { sharedLeases, type TtlLeases } from "../../client/session/ttl-leases.ts";
+import { assert } from "../../errors.ts";
 import type { ByteString, Compare, KeyValue, LeaseId, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
 import { malformed } from "../errors.ts";
 import { OUTBOXES } from "./layout.ts";
@@ -39,23 +40,17 @@ export async function transactWith(
   send: (request: TxnRequest) => ReturnType<Store["txn"]> = (request) => store.txn(request, ctx.callOptions()),
 ): ReturnType<Store["txn"]> {
   const orderedIds = sequences.get(store, "", () => new OrderedIds(store));
-  const sources = new Map<number, TtlLeases>();
-  for (const { keepMs } of writes.flatMap(({ puts }) => puts)) {
-    if (keepMs !== undefined) sources.set(keepMs, sharedLeases(store, OUTBOXES, keepMs, LEASE_MARGIN_MS));
-  }
+  const sources = leaseSourcesOf(store, writes);
   const groups = [...new Set(writes.flatMap(({ append }) => append?.prefix ?? []))];
   for (let hasNewLeases = false; ;) {
-    const granted = [...sources].map(
-      async ([keepMs, source]) => [keepMs, await source.lease(ctx, writes.length)] as const,
-    );
-    const leases = new Map(await Promise.all(granted));
+    const leases = new Map(await Promise.all(grantsFrom(sources, writes.length, ctx)));
     const from = orderedIds.next();
     const readLast = groups.map((prefix) =>
       getOp(`${prefix}${from}`, { rangeEnd: prefixEnd(prefix), limit: 1, sortOrder: 2, keysOnly: true }),
     );
     const request = {
       compare: [...base.compare, ...groups.map((prefix) => isAbsent(`${prefix}${from}`, prefixEnd(prefix)))],
-      success: [...base.success, ...operationsOf(writes, leases, orderedIds)],
+      success: [...base.success, ...operationsOf(writes, leases, orderedIds, wakeOps(writes))],
       failure: [...base.failure, ...readLast],
     };
     try {
@@ -75,13 +70,51 @@ export async function transactWith(
   }
 }
 
+/**
+ * Returns the operations of tasks, for a caller that sends them itself, and puts their wake-up keys.
+ * After `LEASE_NOT_FOUND`, it calls `retireLeases` and asks again.
+ */
+export async function stagedOperations(
+  store: Store,
+  writes: readonly StagedWrite[],
+  ctx: OperationContext,
+): Promise<{ readonly operations: readonly RequestOp[]; readonly retireLeases: () => void }> {
+  assert(
+    writes.every(({ append }) => append === null),
+    "a message of a group needs transactWith",
+  );
+  const sources = leaseSourcesOf(store, writes);
+  const leases = new Map(await Promise.all(grantsFrom(sources, writes.length, ctx)));
+  const orderedIds = sequences.get(store, "", () => new OrderedIds(store));
+  return {
+    operations: operationsOf(writes, leases, orderedIds, []),
+    retireLeases: () => sources.forEach((source) => void source.retire()),
+  };
+}
+
+function leaseSourcesOf(store: Store, writes: readonly StagedWrite[]): Map<number, TtlLeases> {
+  const sources = new Map<number, TtlLeases>();
+  for (const { keepMs } of writes.flatMap(({ puts }) => puts)) {
+    if (keepMs !== undefined) sources.set(keepMs, sharedLeases(store, OUTBOXES, keepMs, LEASE_MARGIN_MS));
+  }
+  return sources;
+}
+
+function grantsFrom(
+  sources: ReadonlyMap<number, TtlLeases>,
+  count: number,
+  ctx: OperationContext,
+): Promise<readonly [keepMs: number, LeaseId]>[] {
+  return [...sources].map(async ([keepMs, source]) => [keepMs, await source.lease(ctx, count)] as const);
+}
+
 function operationsOf(
   writes: readonly StagedWrite[],
   leases: ReadonlyMap<number | undefined, LeaseId>,
   orderedIds: OrderedIds,
+  unconditional: RequestOp[],
 ): readonly RequestOp[] {
   const nested: RequestOp[] = [];
-  const unconditional = wakeOps(writes);
   for (const { uniqueKey, puts, append } of writes) {
     const ops = puts.map(({ key, value, keepMs }) => putOp(key, value, leases.get(keepMs)));
     if (append !== null) ops.push(putOp(`${append.prefix}${orderedIds.next()}${append.suffix}`, append.value));

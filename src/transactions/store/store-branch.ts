@@ -71,6 +71,8 @@ export interface AttachedSubmissions {
   readonly writes: readonly StagedWrite[];
   /** The keys that must still be absent and unreserved, with the values that they will get. */
   readonly unique: ReadonlyMap<ByteString, ByteString>;
+  /** The puts that a prepared branch commits itself, instead of its outbox. */
+  readonly immediate: ReadonlyMap<ByteString, ByteString>;
   /** One key that is written in each queue. */
   readonly sampleKeys: readonly ByteString[];
   preparedWrites(): ReadonlyMap<ByteString, BufferedWrite>;
@@ -241,12 +243,12 @@ export class StoreBranch implements Branch<StoreBranch> {
     ];
     // Two comparisons per written key ensure that the commit fits the store's operation limit if the prepare does.
     const outbox = this.#submissions === null ? [] : [outboxKey(this.#name), writeLock(outboxKey(this.#name))];
+    const unlocked = [...(this.#submissions?.immediate.keys() ?? [])].flatMap((key) => this.#noLocks(key));
     try {
-      await this.#transact(
-        success,
-        ctx,
-        [branchKey(this.#name), ...outbox].map((key) => isAbsent(key)),
-      );
+      await this.#transact(success, ctx, [
+        ...[branchKey(this.#name), ...outbox].map((key) => isAbsent(key)),
+        ...unlocked,
+      ]);
     } catch (error) {
       const stored = hasCode(error, "CONFLICT", "OUTCOME_UNKNOWN") ? await this.#readRecord(ctx) : null;
       if (stored === null) throw error;

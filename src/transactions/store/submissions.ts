@@ -39,6 +39,7 @@ export interface SubmissionsContext {
 export class Submissions implements AttachedSubmissions {
   readonly writes: StagedWrite[] = [];
   readonly unique: Map<ByteString, ByteString> = new Map();
+  readonly immediate: Map<ByteString, ByteString> = new Map();
   readonly sampleKeys: ByteString[] = [];
   readonly #context: SubmissionsContext;
   readonly #counts = new Map<ByteString, number>();
@@ -64,8 +65,10 @@ export class Submissions implements AttachedSubmissions {
 
   /** Returns the outbox and the reservations. They are ordinary writes, so recovery in any release commits them. */
   preparedWrites(): ReadonlyMap<ByteString, BufferedWrite> {
-    const outbox = encodeOutbox({ after: this.#context.others(), writes: this.writes });
+    const deferred = this.writes.filter(({ isImmediate }) => isImmediate !== true);
+    const outbox = encodeOutbox({ after: this.#context.others(), writes: deferred });
     const writes = new Map([[outboxKey(this.#context.name), { value: outbox, lease: 0n }]]);
+    for (const [key, value] of this.immediate) writes.set(key, { value, lease: 0n });
     for (const [key, value] of this.unique) writes.set(reservationKey(key), { value, lease: 0n });
     return writes;
   }
@@ -100,6 +103,10 @@ export class Submissions implements AttachedSubmissions {
     if (part !== undefined) this.#counts.set(part.prefix, inPart + 1);
     if (append !== null) this.#groups.add(append.prefix);
     for (const { key, value } of puts) if (key === uniqueKey) this.unique.set(key, value);
+    if (write.isImmediate) {
+      for (const { key, value } of puts) this.immediate.set(key, value);
+      for (const key of write.wakeKeys) this.immediate.set(key, "");
+    }
     return null;
   }
 

@@ -5,6 +5,7 @@ import type { ClassRegistry } from "../../../shared/arguments/classes.ts";
 import { asContext } from "../../../shared/arguments/context.ts";
 import { nodeClock } from "../../../shared/node/clock.ts";
 import { pipe } from "../../../work/tasks/run/steps/pipe.ts";
+import { REPEATED_WORK } from "../../../work/tasks/store/repeated-work.ts";
 import { logTextOf } from "../../../work/tasks/worker/attempt/log-text.ts";
 import { RUN_ID } from "../../../work/tasks/worker/attempt/run-id.ts";
 import { type IsolatedStep, type Kind, MEMBERS } from "../contexts.ts";
@@ -25,12 +26,12 @@ export class RemoteContext {
   #hasReadSignal = false;
   #hasEnded = false;
 
-  constructor(kind: Kind, { fields, state, runId, info }: Run, classes: ClassRegistry) {
+  constructor(kind: Kind, { fields, state, runId, repeatedWork, info }: Run, classes: ClassRegistry) {
     this.#classes = classes;
     this.#state = state;
     const { requests, notices } = MEMBERS[kind];
     const context: Record<string, unknown> = Object.create((prototypes[kind] ??= refusedMethods(kind)));
-    Object.assign(context, restore(fields, classes), { [RUN_ID]: runId });
+    Object.assign(context, restore(fields, classes), { [RUN_ID]: runId, [REPEATED_WORK]: repeatedWork });
     const getter = (name: string, get: () => unknown): void => {
       const set = function (this: object, value: unknown): void {
         Object.defineProperty(this, name, { value, configurable: true, enumerable: true, writable: true });

@@ -24,7 +24,7 @@ export function describeMarked({ prefix }: Marked): string {
 }
 
 /** @throws QuorateError `MISMATCH` */
-export function checkFormat(layout: Marked, { value }: KeyValue): void {
+export function checkFormat(layout: Marked, { value }: Pick<KeyValue, "value">): void {
   if (value === `${FORMAT_VERSION}` || value === ENCRYPTED_FORMAT) return;
   const subject = describeMarked(layout);
   const found = /^\d{1,9}$/.test(value) ? `format version ${value}` : "an unknown format version";

@@ -64,6 +64,11 @@ export class ResultLeases {
     );
   }
 
+  /** How long this handle's worker retains a failed task. */
+  get failedMs(): number {
+    return this.#ownMs("failed", DEFAULT_KEEP_MS.failed);
+  }
+
   /** Like `lease`, but returns null instead of waiting for a grant. */
   tryLease(state: LeaseKind): LeaseId | null {
     return this.#claimedLeases(state).tryLease();

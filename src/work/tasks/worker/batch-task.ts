@@ -5,6 +5,7 @@ import { invalidArgument } from "../../../shared/arguments/check.ts";
 import { asContext } from "../../../shared/arguments/context.ts";
 import type { BatchResults } from "../../handlers/batches/results.ts";
 import { TASK_INFO, type TaskInfo } from "../format/task/task-info.ts";
+import { REPEATED_WORK } from "../store/repeated-work.ts";
 import type { TaskContext, TaskGuard } from "../store/task-context.ts";
 import type { Attempt, OutcomeSink } from "./attempt/attempt.ts";
 import { attemptOf, setAttempt } from "./attempt/handler-context.ts";
@@ -48,6 +49,11 @@ function sourceOf(item: BatchItem): Attempt<unknown> {
 export class BatchItem implements TaskInBatch {
   static {
     asContext(this.prototype);
+    Object.defineProperty(this.prototype, REPEATED_WORK, {
+      get(this: BatchItem) {
+        return sourceOf(this).repeatedWork;
+      },
+    });
     Object.defineProperty(this.prototype, TASK_INFO, {
       get(this: BatchItem) {
         return sourceOf(this).info();

@@ -12,6 +12,7 @@ import { asContext } from "../../../../shared/arguments/context.ts";
 import { stepTimeout } from "../../format/errors.ts";
 import { idempotencyKey, type Step } from "../../format/steps/step-format.ts";
 import type { UnmarkedRun } from "../../legacy/unmarked-run.ts";
+import { REPEATED_WORK, repeatedWork } from "../../store/repeated-work.ts";
 import type { StepPromise } from "../guesses/step-promise.ts";
 import { COMPLETE, type Completable } from "../log/completions.ts";
 import type { Finish, StepHost, StepRunnerParts } from "../run-parts.ts";
@@ -207,9 +208,13 @@ export class StepFunctions {
     const hasTimeout = timeoutMs !== Number.POSITIVE_INFINITY;
     const controller = hasTimeout || isCleanup === true ? new AbortController() : null;
     const owner = controller ?? this.#host;
-    const context: RunningStep = {
+    const { typeContext, delivery } = this.#parts;
+    const context: RunningStep & { readonly [REPEATED_WORK]: unknown } = {
       ...hooks,
       key: idempotencyKey(step),
+      get [REPEATED_WORK]() {
+        return repeatedWork(typeContext, delivery.value.id, idempotencyKey(step));
+      },
       attempt: (step.failures ?? 0) + 1,
       get signal() {
         return owner.signal;

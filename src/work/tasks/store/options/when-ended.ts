@@ -13,7 +13,7 @@ export interface WhenEnded {
   readonly cancelled?: Follower;
 }
 
-const follower: Rule = (value, call, name) => {
+export const follower: Rule = (value, call, name) => {
   if (typeof value === "string") return identifier(value, call, name);
   if (typeof value === "object" && value !== null && "childType" in value) return value;
   throw badValue(value, call, name, "give a task type, such as q.tasks.type(name), or its name");

@@ -41,6 +41,7 @@ import { StepMethods } from "../../run/steps/step-methods.ts";
 import { StepRunner } from "../../run/steps/step-runner.ts";
 import type { RunningTask } from "../../run/workflow-context.ts";
 import type { TaskOutcome } from "../../store/dependencies.ts";
+import { type RepeatedWork, repeatedWork } from "../../store/repeated-work.ts";
 import type { TaskContext, TaskGuard } from "../../store/task-context.ts";
 import type { CacheableRun, RunCache } from "../shared/run-cache.ts";
 import type { TaskWorkerParts } from "../shared/worker-parts.ts";
@@ -459,6 +460,11 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
 
   get hooks(): TaskHooks | undefined {
     return this.#parts.hooks;
+  }
+
+  get repeatedWork(): RepeatedWork {
+    const { value, messageId } = this.#task.delivery;
+    return repeatedWork(this.#parts.worker.typeContext, this.id, value.run ?? messageId);
   }
 
   get classes(): ClassRegistry {

@@ -4,6 +4,7 @@ import { asContext } from "../../../../shared/arguments/context.ts";
 import { TASK_INFO, type TaskInfo } from "../../format/task/task-info.ts";
 import type { StepMethods } from "../../run/steps/step-methods.ts";
 import type { RunningTask } from "../../run/workflow-context.ts";
+import { REPEATED_WORK, type RepeatedWork } from "../../store/repeated-work.ts";
 import type { TaskContext } from "../../store/task-context.ts";
 import { RUN_ID, runIdOf } from "./run-id.ts";
 
@@ -24,6 +25,7 @@ export function attemptOf(value: unknown): unknown {
 interface Source<State> extends TaskContext<State>, Pick<RunningTask<State>, "continueWith"> {
   readonly methods: StepMethods;
   readonly classes: ClassRegistry;
+  readonly repeatedWork: RepeatedWork;
   /** Returns `fence`, and records that the handler has it. */
   takeFence(): bigint;
 }
@@ -77,6 +79,11 @@ class HandlerContext {
     };
     for (const name of OWN_MEMBERS) forward(name, (source) => source[name]);
     for (const name of STEP_MEMBERS) forward(name, ({ methods }) => methods[name]);
+    Object.defineProperty(this.prototype, REPEATED_WORK, {
+      get(this: { readonly [ATTEMPT]?: Source<unknown> }) {
+        return this[ATTEMPT]?.repeatedWork;
+      },
+    });
   }
 
   readonly [RUN_ID]: string | undefined;
