@@ -16,6 +16,7 @@ const TOPICS = {
     "admin/repair",
     "run",
   ].map((name) => `work/tasks/${name}`),
+  Entities: ["entities"],
   Schedules: ["work/schedules"],
   Queues: ["queue", "relay", "api/interfaces", "handlers/message-", "storage/message-"].map((name) => `work/${name}`),
   Topics: ["work/topics"],

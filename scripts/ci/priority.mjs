@@ -32,6 +32,7 @@ export const SUBJECTS = {
   "data/encryption": ["src/integrations/encryption"],
   "data/files": FILES,
   "data/replica": ["src/integrations/merging"],
+  entities: ["src/entities"],
   etcd: [...ETCD_API, "src/cli/etcd-snapshot", "src/client/connection"],
   "etcd/conformance": ETCD_API,
   "etcd/interop": ETCD_API,

@@ -7,7 +7,7 @@ const FILES_PER_PROCESS = 30;
 /** The folders whose quick and slow files need no other process. */
 const IN_MEMORY = [
   /^src\//,
-  /^test\/(coordination|messaging|data\/files|manual\/arguments|transactions\/(coordinator|participants|sagas))\//,
+  /^test\/(coordination|entities|messaging|data\/files|manual\/arguments|transactions\/(coordinator|participants|sagas))\//,
   /^test\/(jobs|workflows)\/(?!generated\/|isolated\/|outages\/)/,
 ];
 /** A file that matches reads or changes state of the whole process, and gets its own. */

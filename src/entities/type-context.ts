@@ -9,7 +9,8 @@ import { checkFormat, checkPlaintext } from "../work/queue/store/format-version.
 import type { Tasks, TaskType } from "../work/tasks/tasks.ts";
 import type { OverdueCheck } from "./background/overdue-check.ts";
 import { messageTasks, type WakeInput, wakeTasks } from "./background/task-types.ts";
-import { type Effect, recipientOf, taskEffect } from "./calls/effects.ts";
+import { recipientOf, taskEffect } from "./calls/effects.ts";
+import type { Effect } from "./calls/staged-effects.ts";
 import type { Behaviour, Methods, Recipient } from "./core/behaviour.ts";
 import { pathsOf } from "./core/fields.ts";
 import { MAX_VALUE_BYTES } from "./core/limits.ts";

@@ -14,7 +14,7 @@ export type AlarmTime = { readonly id?: string | number } & (
 /** The type of `setAlarm`, for the names of alarms or for their arguments by name. */
 export type SetAlarm<Alarms> = [Alarms] extends [string]
   ? // biome-ignore lint/suspicious/noExplicitAny: it must accept a function that checks the arguments
-    (name: Alarms, when: AlarmTime, ...args: any[]) => void
+    (name: Alarms, when: AlarmTime, ...args: any[]) => void // oxlint-disable-line typescript/no-explicit-any
   : <Name extends keyof Alarms>(
       name: Name,
       when: AlarmTime,

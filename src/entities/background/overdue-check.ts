@@ -4,13 +4,16 @@ import { hasKeys } from "../../client/kv/list-names.ts";
 import type { Scheduled } from "../../environment.ts";
 import { inBackground } from "../../shared/arguments/background.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
-import type { StagedEffect } from "../calls/effects.ts";
-import type { Alarm, EntityRecord } from "../core/record.ts";
-import type { EntityTypeContext } from "../type-context.ts";
+import type { StagedEffect } from "../calls/staged-effects.ts";
 
 /** Longer than a deploy leaves a type without workers. */
 export const OVERDUE_MS = 30_000;
 const TIMEOUT_MS = 10_000;
+
+export interface Written {
+  readonly effects: readonly StagedEffect[];
+  readonly unattended: { readonly name: string; readonly lateMs: number } | undefined;
+}
 
 export class OverdueCheck {
   readonly #store: Store;
@@ -20,9 +23,18 @@ export class OverdueCheck {
     this.#store = store;
   }
 
-  /** Takes the tasks of a write. */
-  expect(effects: readonly StagedEffect[]): void {
+  /** @param name the entity type that was written */
+  afterWrite(name: string, { effects, unattended }: Written): void {
     const { clock } = this.#store;
+    if (unattended !== undefined && unattended.lateMs >= OVERDUE_MS) {
+      const alarm = `the alarm ${JSON.stringify(unattended.name)}`;
+      const problem = `${alarm} was overdue by ${Math.round(unattended.lateMs / 1_000)} s when a call ran it`;
+      warnOverdue(
+        this.#store,
+        name,
+        `${problem}: call start() in a process that keeps running, or raise its concurrency`,
+      );
+    }
     for (const staged of effects) {
       const { type, options, runBy } = staged.effect;
       if (runBy === undefined) continue;
@@ -52,19 +64,6 @@ export class OverdueCheck {
     const problem = `${messageId === undefined ? "an alarm" : "a message"} is overdue, and no process has called start()`;
     warnOverdue(this.#store, name, `${problem}: call it in a process that keeps running`);
   }
-}
-
-/** For an alarm that a call has run, because no worker had. */
-export function warnOfLateAlarm(type: EntityTypeContext, alarm: Alarm, record: EntityRecord | null, now: number): void {
-  // An alarm can be set for a time in the past.
-  const lateMs = now - Math.max(alarm.at, record?.now ?? now);
-  if (lateMs < OVERDUE_MS || alarm.failure !== undefined) return;
-  const problem = `the alarm ${JSON.stringify(alarm.name)} was overdue by ${Math.round(lateMs / 1_000)} s when a call ran it`;
-  warnOverdue(
-    type.store,
-    type.name,
-    `${problem}: call start() in a process that keeps running, or raise its concurrency`,
-  );
 }
 
 function warnOverdue({ clock }: Store, name: string, problem: string): void {

@@ -7,7 +7,7 @@ import { assert, hasCode } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import { warnOfLateAlarm } from "../background/overdue-check.ts";
+import type { Written } from "../background/overdue-check.ts";
 import { afterWake, dueAlarm, planWake, withFailure } from "../core/alarms.ts";
 import { type Applied, applyAlarm, applyMethod, type Position, type Thrown } from "../core/apply.ts";
 import { alarmFailed, describeEntity, describeThrown, mismatch, withSubject } from "../core/errors.ts";
@@ -16,7 +16,8 @@ import { MAX_EFFECT_BYTES, MAX_EFFECTS } from "../core/limits.ts";
 import { type EntityRecord, MAX_SKEW_MS, timeOf } from "../core/record.ts";
 import type { EntityTypeContext } from "../type-context.ts";
 import { type Call, type CallId, callIdOf, describeRequest, type Outcome } from "./call.ts";
-import { admitEffect, bytesOfEffects, type Effect, type StagedEffect, stageEffect, wakeEffect } from "./effects.ts";
+import { wakeEffect } from "./effects.ts";
+import { admitEffect, bytesOfEffects, type Effect, type StagedEffect, stageEffect } from "./staged-effects.ts";
 
 /** These end a write early, to keep it within the store's limits and to free the event loop. */
 const MAX_ALARMS = 128;
@@ -36,6 +37,8 @@ export class Draft {
   readonly receipts: Map<ByteString, Receipt> = new Map();
   /** See `Call.repeatedAlarms`. */
   repeatedAlarms = 0;
+  /** The first alarm, if a call has run it because no worker had. */
+  unattended: Written["unattended"];
   readonly #type: EntityTypeContext;
   readonly #key: string;
   readonly #stored: EntityRecord | null;
@@ -159,7 +162,11 @@ export class Draft {
       if (request.kind === "wake") this.#record = withFailure(afterWake(record, request.at), reason);
       throw alarmFailed(describeRequest(this.subject, request), alarm.name, `failed with ${reason}`, error);
     }
-    if (request.kind !== "wake" && this.#alarms === 0) warnOfLateAlarm(type, alarm, this.#stored, this.#now);
+    if (request.kind !== "wake" && this.#alarms === 0 && alarm.failure === undefined) {
+      // An alarm can be set for a time in the past.
+      const dueAt = Math.max(alarm.at, this.#runs === 1 ? record.now : this.#now);
+      this.unattended = { name: alarm.name, lateMs: this.#now - dueAt };
+    }
     this.#alarms += 1;
     if (alarm.at <= this.#lastAlarmAt) this.repeatedAlarms += 1;
     this.#lastAlarmAt = alarm.at;
@@ -197,7 +204,7 @@ export class Draft {
       return { thrown };
     }
     for (const [at, each] of this.#admits ? staged.entries() : [])
-      await admitEffect(type, each, [...this.effects, ...staged.slice(0, at)]).catch(naming(subject));
+      await admitEffect(type.store, each, [...this.effects, ...staged.slice(0, at)]).catch(naming(subject));
     return staged;
   }
 

@@ -109,6 +109,6 @@ async function buffer({ type, staging, keys, attempt }: Joined, key: string, cal
     attempt.fail(error);
     throw error;
   }
-  type.services.overdue.expect(draft.effects);
+  type.services.overdue.afterWrite(type.name, draft);
   return outcome;
 }

@@ -186,7 +186,7 @@ export class Turn implements Caller {
     }
     if (written.succeeded) {
       this.#claim.forget();
-      this.#type.services.overdue.expect(draft.effects);
+      this.#type.services.overdue.afterWrite(this.#type.name, draft);
       if (value === undefined) return this.#reply(snapshot.record, draft, outcomes);
       this.#memory.doubted.delete(stateKey);
       return this.#reply(value === null ? undefined : { value, modRevision: written.revision }, draft, outcomes);

@@ -88,7 +88,9 @@ export async function stagedOperations(
   const orderedIds = sequences.get(store, "", () => new OrderedIds(store));
   return {
     operations: operationsOf(writes, leases, orderedIds, []),
-    retireLeases: () => sources.forEach((source) => void source.retire()),
+    retireLeases: () => {
+      for (const source of sources.values()) source.retire();
+    },
   };
 }
 
