@@ -18,7 +18,8 @@ export interface NodeResponse {
   on(event: "close" | "drain", listener: () => void): unknown;
   appendHeader(name: string, value: string): unknown;
   writeHead(status: number, headers: Record<string, string>): unknown;
-  flushHeaders(): unknown;
+  /** Optional, because the types of `node:http2` lack it. */
+  flushHeaders?(): unknown;
   write(chunk: Uint8Array): unknown;
   end(): unknown;
   end(body: Uint8Array): unknown;
@@ -88,7 +89,7 @@ async function writeChunks(response: NodeResponse, streamed: StreamedResponse, r
   );
   writeHead(response, streamed);
   // The headers share a packet with a body that is ready, and do not wait for any other.
-  const flush = setTimeout(() => response.flushHeaders());
+  const flush = setTimeout(() => response.flushHeaders?.());
   let chunk = await reader.read().finally(() => clearTimeout(flush));
   for (; !chunk.done; chunk = await reader.read()) {
     // As in `stream.pipe()`, only false means full, because middleware that wraps `write` may return nothing.
