@@ -45,9 +45,9 @@ test("the gate and a release run npm test before they install anything, and resu
     assert.equal(spawnSync(join(cwd, ".ci/run"), args, { env }).status, exit);
     return readFileSync(join(cwd, "calls"), "utf8").match(/^(?!.*--version).+/gm);
   };
-  for (const [run, options, laterOptions] of [
-    ["gate", [], "--resume"],
-    ["release", ["--release"], "--release --resume"],
+  for (const { run, options, laterOptions } of [
+    { run: "gate", options: [], laterOptions: "--resume" },
+    { run: "release", options: ["--release"], laterOptions: "--release --resume" },
   ]) {
     const [first, ...later] = steps(0, ...options);
     assert.equal(first, `npm test -- --no-skips --results test-results/${run}.jsonl`);
