@@ -159,6 +159,36 @@ test("shared writes", { skip: missing(POSTGRES), timeout: 400_000 }, async (t) =
     assert.equal((await lone).header.revision, Math.min(...revisions) + 1);
   });
 
+  /** Cancels the first statement that waits for a lock, as `statement_timeout` does, and then lets all continue. */
+  async function cancelWaiting<T>(writing: Promise<T>): Promise<T> {
+    const waiting = "FROM pg_locks WHERE NOT granted";
+    const [{ id }] = await until(async () => {
+      const rows = await server.query(`SELECT virtualtransaction AS id ${waiting}`);
+      assert.equal(rows.length, 1);
+      return rows;
+    });
+    await server.query(`SELECT pg_cancel_backend(pid) ${waiting}`);
+    await until(async () =>
+      assert.deepEqual(await server.query(`SELECT ${waiting} AND virtualtransaction = '${id}'`), []),
+    );
+    await sql.query("COMMIT");
+    return await writing;
+  }
+
+  await t.test("a cancelled statement is repeated only if it was shared, or waited for the write lock", async () => {
+    await using q = await connect();
+    await put(q, "warm");
+    const lockTable = () => sql.query("BEGIN; LOCK TABLE quorate.kv IN SHARE MODE");
+    seen.onRequest = () => seen.shared === 1 && lockTable();
+    const shared = await cancelWaiting(Promise.all(times(8, (n) => put(q, `stalled/${n}`))));
+    assert.deepEqual(new Set(shared), new Set(["ok"]));
+    await sql.query(`BEGIN; SELECT pg_advisory_xact_lock(${schemaNamed("quorate").writeLock})`);
+    assert.equal(await cancelWaiting(put(q, "stalled/queued")), "ok");
+    await lockTable();
+    assert.equal(await cancelWaiting(put(q, "stalled/slow")), "OUTCOME_UNKNOWN");
+    assert.deepEqual(await versions("stalled/"), Array(9).fill(1));
+  });
+
   await t.test("on version 7 nothing is shared, and after its upgrade a role needs no new grant", async () => {
     using _warnings = warningsWith("QUORATE_POSTGRES");
     await server.query(`CREATE ROLE app LOGIN; CREATE SCHEMA old; ${releasedSql(schemaNamed("old"), 6, 7)}
