@@ -51,8 +51,28 @@ test("results outlast 13 days without workers, and go when the parent has ended"
   await run(task.send("repaired", true));
   await work();
   assert.equal(await run(task.result()), 3);
+  await world.advance(1.5 * DAY);
+  assert.equal(await members(), 0);
+});
+
+test("those of a cancelled parent go once they are a day old", async () => {
+  const { world, run, work, begin, members } = scenario({ parentOptions: { keepMs: 30 * DAY } });
+  await run((await begin({ waits: true })).cancel());
+  await work();
+  await world.advance(1.5 * DAY);
   await work();
   assert.equal(await members(), 0);
+});
+
+test("a worker's start does not scan the groups of done parents", async (t) => {
+  const { store, work, begin } = scenario({ resultOf: () => undefined });
+  await begin();
+  const reads = [t.mock.method(store, "range"), t.mock.method(store, "txn")];
+  await work();
+  const text = (request) => JSON.stringify(request, (_, value) => (typeof value === "bigint" ? 0 : value));
+  const requests = reads.flatMap(({ mock }) => mock.calls.map((call) => text(call.arguments[0])));
+  assert.ok(requests.some((request) => request.includes("task/row//groups/")));
+  assert.ok(!requests.some((request) => request.includes("task/row//t/group%3A")));
 });
 
 test("they expire if the parent waits for much longer", async () => {
@@ -81,7 +101,7 @@ for (const keepMs of [10_000, undefined, 30 * DAY]) {
     await world.advance(DAY - 60_000);
     await work();
     assert.equal(await members(), 3);
-    await world.advance(60_000);
+    await world.advance(DAY / 3);
     await work();
     assert.equal(await members(), 0);
     await world.advance(40 * DAY);

@@ -1,6 +1,6 @@
 /**
  * Moves the held members of a done parent to the usual lease, so that they expire even if no worker runs afterwards.
- * `../services/held-members.ts` deletes those that this misses.
+ * `../services/held-members.ts` deletes those that this misses, once the parent is gone.
  *
  * It follows the parent's commit. The move of a large group takes long, and a shutdown during it would cost an unfinished
  * parent an attempt. A parent whose commit is refused also still needs the results.

@@ -2,8 +2,8 @@
  * Deletes the done members that were retained for a parent which has ended.
  *
  * A member with a result gets a lease of 14 days and the mark `isHeld`, so it outlasts a long wait of its parent even while
- * no worker runs. Once the parent is done, cancelled or gone, each such member is deleted when its usual retention is over.
- * A parent that succeeds also moves its members to the usual lease; see `../attempt/released-members.ts`.
+ * no worker runs. Once the parent is cancelled or gone, each such member is deleted when its usual retention is over.
+ * A parent that succeeds moves its members to the usual lease; see `../attempt/released-members.ts`.
  */
 
 import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
