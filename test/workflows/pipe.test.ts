@@ -1,5 +1,6 @@
 /** Tests `step.pipe`, and readers that do not follow their stream. */
 import assert from "node:assert/strict";
+import { Readable } from "node:stream";
 import { test } from "node:test";
 import { addClient } from "../jobs/program.ts";
 import { setUp } from "./fixture.ts";
@@ -124,6 +125,31 @@ for (const reaction of ["ends quietly", "hangs", "continues"]) {
     assert.notEqual((await run(handle.step("reply")))?.state, "done");
   });
 }
+
+const STALLED = {
+  "a web stream": (onCancel) => new ReadableStream({ start: (stream) => stream.enqueue("a"), cancel: onCancel }),
+  "a Node stream": (onCancel) =>
+    new Readable({ read: () => undefined, destroy: (error, done) => (onCancel(), done(error)) }),
+  "an iterator": (onCancel) => ({
+    [Symbol.asyncIterator]: () => ({ next: () => new Promise(() => undefined), return: onCancel }),
+  }),
+};
+
+for (const [kind, stalled] of Object.entries(STALLED)) {
+  test(`a step's timeout cancels ${kind} that stalls`, async (t) => {
+    const onCancel = t.mock.fn();
+    const { run, handle } = await piping(() => stalled(onCancel), { timeoutMs: 3_000, attempts: 2 });
+    await assert.rejects(run(handle.result()), /3000 ms/);
+    assert.equal(onCancel.mock.callCount(), 2);
+  });
+}
+
+test("a stream that has ended is unlocked, and not cancelled", async (t) => {
+  const cancel = t.mock.fn();
+  const stream = new ReadableStream({ start: (parts) => (parts.enqueue("a"), parts.close()), cancel });
+  const { run, handle } = await piping(() => stream);
+  assert.deepEqual([await run(handle.result()), stream.locked, cancel.mock.callCount()], ["a", false, 0]);
+});
 
 test("a full stream fails the task, closes the source, and keeps its entries", async () => {
   let isClosed = false;

@@ -75,7 +75,7 @@ export interface RunningStep {
    * text once it is stored. If `parts` throws, it stores the text so far, and rejects with that error.
    *
    * It splits long text, but never a surrogate pair. If the step's signal is aborted, it drops the text that it has not
-   * yet appended.
+   * yet appended, and cancels `parts`. An async generator ends only at its next `yield`.
    * @throws the reason of `signal`, even if `parts` then ends without an error
    * @throws QuorateError `INVALID_ARGUMENT` if a part is not a string, or the task's streams are full
    */

@@ -4,6 +4,7 @@ import type { Clock, Scheduled } from "../../../../environment.ts";
 import { invalidArgument } from "../../../../shared/arguments/check.ts";
 import { describe } from "../../../../shared/arguments/describe.ts";
 import type { RunningStep } from "../workflow-context.ts";
+import { type Source, sourceOf } from "./pipe-source.ts";
 
 /** The least time between two entries, unless the second is full or the last. */
 const JOIN_MS = 100;
@@ -18,30 +19,34 @@ export async function pipe(
 ): Promise<string> {
   if (typeof parts?.[Symbol.asyncIterator] !== "function")
     throw invalidArgument(`step.pipe: parts is ${describe(parts)}; give an async iterable of strings`);
-  signal.throwIfAborted();
+  const source = sourceOf(parts);
   const stopped = Promise.withResolvers<never>();
   const writer = new JoiningWriter(async (entry) => await append(name, entry), clock, stopped.reject);
   // A source may hang after an abort, or end without an error although its text is incomplete.
   const onAbort = (): void => writer.fail(signal.reason);
   signal.addEventListener("abort", onAbort);
   try {
-    return await Promise.race([stopped.promise, copy(parts, writer)]);
+    signal.throwIfAborted();
+    return await Promise.race([stopped.promise, copy(source, writer)]);
   } finally {
     signal.removeEventListener("abort", onAbort);
+    // This can hang, as in a generator that stalls, and the step already has its outcome.
+    source.cancel(signal.reason).catch(() => undefined);
   }
 }
 
-async function copy(parts: AsyncIterable<string>, writer: JoiningWriter): Promise<string> {
+async function copy(source: Source, writer: JoiningWriter): Promise<string> {
   let text = "";
   try {
-    for await (const part of parts) {
+    while (!writer.hasFailed) {
+      const { done, value: part } = await source.next();
+      if (done === true) break;
       if (typeof part !== "string") {
         const remedy = "decode bytes with a TextDecoderStream, or use step.append for other values";
         throw invalidArgument(`step.pipe: a part is ${describe(part)}, not a string; ${remedy}`);
       }
       text += part;
       await writer.write(part);
-      if (writer.hasFailed) break;
     }
   } finally {
     await writer.end();
