@@ -62,6 +62,31 @@ describe("tx.complete", { skip: missing(POSTGRES), concurrency: 3, timeout: 240_
     );
   });
 
+  test("a step that completes without a value warns only if it returns one", async () => {
+    const warnings = [];
+    const ignore = () => undefined;
+    const logger = {
+      debug: ignore,
+      info: ignore,
+      error: ignore,
+      warn: (...entry) => warnings.push(JSON.stringify(entry)),
+    };
+    await using app = await application(server.connectionString, { logger });
+    const steps = { silent: [undefined, undefined], given: ["paid", "other"], dropped: [undefined, "paid"] };
+    const type = app.q.tasks.define("job", async (_, task) => {
+      const results = [];
+      for (const [name, [given, returned]] of Object.entries(steps)) {
+        const work = async (step) => (await (await completing(app, step, given)).commit(), returned);
+        results.push(String(await task.step(name, work)));
+      }
+      return results;
+    });
+    type.start();
+    assert.deepEqual(await type.run(null, LIMIT), ["undefined", "paid", "undefined"]);
+    const dropped = warnings.filter((entry) => entry.includes("QUORATE_RESULT_DROPPED"));
+    assert.match(dropped.join(), /the step \\"dropped\\" has returned a value/);
+  });
+
   test("rows in another order are refused, and their SQL does not commit", async () => {
     await using app = await application(server.connectionString);
     const { work, outcomes } = await submitBatch(app, ["a", "b"]);

@@ -16,7 +16,7 @@ import { REPEATED_WORK, repeatedWork } from "../../store/repeated-work.ts";
 import type { StepPromise } from "../guesses/step-promise.ts";
 import { COMPLETE, type Completable } from "../log/completions.ts";
 import type { Finish, StepHost, StepRunnerParts } from "../run-parts.ts";
-import { warnEffectsAfterCompletion } from "../step-warnings.ts";
+import { warnEffectsAfterCompletion, warnResultDropped } from "../step-warnings.ts";
 import type { RunningStep } from "../workflow-context.ts";
 import type { OutputKind } from "./outputs.ts";
 import { pipe } from "./pipe.ts";
@@ -141,6 +141,7 @@ export class StepFunctions {
     };
     let notCommitted: (() => Promise<Error>) | null = null;
     let refusal: unknown;
+    let hasReturnedValue = false;
     const hooks = {
       [COMPLETE]: complete,
       [CLASSES]: typeContext.codec.classes,
@@ -151,6 +152,7 @@ export class StepFunctions {
       const call = (): unknown => this.#call(step, scope, given, hooks, stepHook);
       const result = await (tracer?.run(step, call) ?? call());
       if (snoozeDelayOf(result) !== undefined) throw result;
+      hasReturnedValue = result !== undefined;
       if (completions.has(step)) notCommitted = completions.onReturn(step);
       outcome = notCommitted !== null ? { thrown: null } : { value: typeContext.codec.encodeStep(result, description) };
     } catch (thrown) {
@@ -175,6 +177,7 @@ export class StepFunctions {
       if (committed !== null) warnEffectsAfterCompletion(typeContext, this.effects.of(scope), committed.effects);
       this.effects.end(scope, committed?.effects);
       if (committed === null) return notCommitted === null ? outcome : { thrown: await notCommitted() };
+      if (hasReturnedValue && committed.value === "") warnResultDropped(typeContext, step);
       if (scope.state === "failed") scope.state = "done";
       this.#parts.onStepDone?.(step.name);
       return {
