@@ -10,6 +10,7 @@ import { decodeItem, PATHS, type Step } from "../../tasks/format/steps/step-form
 import { cancels, decodeRecord } from "../../tasks/format/task/format.ts";
 import { memberOf } from "../../tasks/format/task/group-format.ts";
 import type { TaskReference } from "../../tasks/format/task/record.ts";
+import { hasOpenCall } from "../../tasks/store/steps/idle-runs.ts";
 import { mapBatched, nullIfDenied } from "./names.ts";
 
 /** The most children whose calls are read. */
@@ -62,11 +63,15 @@ async function openCall(
   ctx: OperationContext,
 ): Promise<Step | undefined> {
   const keys = keysOf(parent);
-  const wanted = [keys.record(parent.id), keys.cancellation(parent.id), keys.steps(parent.id) + PATHS.callOf(child.id)];
+  const steps = [PATHS.callOf(child.id), PATHS.lostCalls].map((path) => keys.steps(parent.id) + path);
+  const wanted = [keys.record(parent.id), keys.cancellation(parent.id), ...steps];
   const found = await readKeys(store, wanted, ctx);
-  const [stored, cancellation, call] = wanted.map((key) => found.get(key));
+  const [stored, cancellation, call, lostCalls] = wanted.map((key) => found.get(key));
   if (stored === undefined || call === undefined) return undefined;
   const [record, step] = [decodeRecord(stored.key, stored.value), decodeItem<Step>(call.key, call.value)];
   if (record.state !== "open" || cancels(cancellation?.value, record.messageId)) return undefined;
-  return step.state === "waiting" && step.child?.id === child.id ? step : undefined;
+  if (step.state !== "waiting" || step.child?.id !== child.id) return undefined;
+  if (step.isSpawned === true || lostCalls === undefined) return step;
+  // The marker says nothing of the calls that have followed it.
+  return (await hasOpenCall({ store, keys }, parent.id, ctx)) ? step : undefined;
 }

@@ -29,7 +29,7 @@ export async function ifOnlyWaiting(
 
 /** Whether a workflow has called a child or a group, and has not stored the outcome. Neither a spawn nor the loser of a race counts. */
 export async function hasOpenCall(
-  { store, keys }: TaskTypeContext,
+  { store, keys }: Pick<TaskTypeContext, "store" | "keys">,
   id: string,
   ctx: OperationContext,
 ): Promise<boolean> {
