@@ -66,8 +66,8 @@ export async function stillUnfinished(
   const named = [...held, ...others].slice(0, NAMED_TASKS);
   const message =
     `nothing was deleted, because ${count} of the tasks did not end within ${formatDuration(waitMs)}` +
-    `${named.length > 0 ? `, such as ${named.join(", ")}` : ""}. Let them end, and erase again. ` +
-    "That call also cancels the unfinished tasks that cleanups have submitted meanwhile";
+    `${named.length > 0 ? `, such as ${named.join(", ")}` : ""}. Let them end, or cancel them, and erase again. ` +
+    "That call also cancels the tasks that were submitted meanwhile, unless a cleanup has submitted them itself";
   return new QuorateError("TIMEOUT", GrpcStatus.deadlineExceeded, message);
 }
 

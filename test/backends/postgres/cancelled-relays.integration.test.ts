@@ -229,4 +229,30 @@ describe("bulk operations and the relays of tx.submit", { skip: missing(POSTGRES
     assert.equal(await q.tasks.erase({ labels }), 1);
     assert.equal(await q.tasks.count(), 0);
   });
+
+  test("erase waits for a cleanup's relay and its task, unless that has a delay", async (t) => {
+    const { q, transact } = await open(t);
+    const [refund, labels, paid] = [q.tasks.type("refund"), { customer: "c42" }, []];
+    const submit = (tx, key, options = {}) =>
+      tx.submit(refund, key, { unique: { key, until: "finished" }, labels, ...options });
+    const order = q.tasks.define("order", async (_, task) => {
+      task.onCancel("refund", async () => {
+        await transact((tx) => submit(tx, "now").then(() => submit(tx, "later", LATER)));
+      });
+      await task.receive("shipped");
+    });
+    order.start();
+    const handle = await order.submit(null, { labels });
+    await until("the order waits", async () => (await handle.status()).stage === "suspended");
+    await handle.cancel();
+    await assert.rejects(handle.result(WAIT), { code: "TASK_CANCELLED" });
+    await assert.rejects(q.tasks.erase({ labels, waitMs: 0 }), { code: "TIMEOUT" });
+    await refund.pause();
+    refund.work((input) => void paid.push(input));
+    await until("the relay has submitted", async () => (await refund.count()) === 1);
+    await assert.rejects(q.tasks.erase({ labels, waitMs: 0 }), { code: "TIMEOUT" });
+    await refund.resume();
+    await q.tasks.erase({ labels });
+    assert.deepEqual([paid, await q.tasks.count()], [["now"], 0]);
+  });
 });

@@ -30,11 +30,20 @@ for (const [obstacle, interrupt] of Object.entries({
   });
 }
 
-test("deletes nothing if that refund fails, and the next call deletes it", async () => {
-  const { erase, found } = await withOrder(() => assert.fail("HTTP 503"));
+test("deletes nothing if a refund that another service submits fails, and the next call deletes it", async () => {
+  const { world, run, q, start, found } = labelled();
+  const refund = start("a-refund", () => assert.fail("HTTP 503"), { attempts: 2 });
+  const asked = Promise.withResolvers();
+  const answered = asked.promise.then(async () => (await refund.submit(null, { id: "r", labels })).id);
+  const order = start("order", async (_, task) => {
+    await task.onCancel("refund", () => (asked.resolve(null), answered));
+    await task.receive("shipped");
+  });
+  await run(order.submit(null, { id: "o", labels }));
+  await world.advance(5_000);
   const message = /nothing was deleted.*"r" of the type "a-refund", which was submitted during the call, has failed/;
-  await assert.rejects(erase(), { code: "FAILED_PRECONDITION", message });
-  assert.deepEqual([await found(labels), await erase()], [["a-refund r", "order o"], 2]);
+  await assert.rejects(run(q.tasks.erase({ labels })), { code: "FAILED_PRECONDITION", message });
+  assert.deepEqual([await found(labels), await run(q.tasks.erase({ labels }))], [["a-refund r", "order o"], 2]);
 });
 
 test("cancels a later task that was submitted with a delay", async () => {

@@ -22,6 +22,8 @@ export interface AcquisitionGroup {
 /** It references no callback of its scope, because a connection that the handler opens retains it. */
 export interface HandlerContext {
   group: AcquisitionGroup | null;
+  /** Set if the handler is cancelled, or does a cleanup's work (`cleanup-work.ts`). It is active while the handler runs. */
+  cleanupWork?: Pick<CallerScope, "isActive">;
 }
 
 const byHold = new WeakMap<object, ScopedAcquisition>();

@@ -50,6 +50,8 @@ interface PendingRelay {
   readonly submittedAt: number | undefined;
   readonly options: SubmitOptions;
   readonly stage: TaskStage;
+  /** Whether its task gets that mark. */
+  readonly isCleanupWork: boolean;
 }
 
 /** One bulk operation. */
@@ -58,6 +60,7 @@ interface Withdrawal {
   readonly search: Search;
   readonly totals: BulkTotals;
   readonly onReceipt: Selection["onReceipt"];
+  readonly sparesCleanupRelays: boolean | undefined;
   readonly ctx: OperationContext;
 }
 
@@ -71,7 +74,7 @@ export async function relaysOf(typeContext: TaskTypeContext, ctx: OperationConte
 
 /** Cancels or deletes the selected relays in those of the types that have relays as their tasks. Call `moveInbox` first. */
 export async function withdrawRelays(types: readonly TaskTypeContext[], withdrawal: Withdrawal): Promise<void> {
-  const { search, totals, ctx } = withdrawal;
+  const { search, totals, sparesCleanupRelays = false, ctx } = withdrawal;
   const canMatch = search.states.some((state) => state === "blocked" || state === "waiting");
   if (!canMatch || (search.finished ?? search.step) !== undefined) return;
   // A relay has the labels of its task.
@@ -81,7 +84,9 @@ export async function withdrawRelays(types: readonly TaskTypeContext[], withdraw
     for await (const { tasks, examined } of scanTasks(relays, { ...anyPending, submitted: undefined }, ctx)) {
       totals.add({ examined });
       const pending = await Promise.all(tasks.map(({ id }) => readRelay(relays, id, ctx)));
-      const selected = pending.filter((relay) => relay !== null).filter((relay) => matches(relay, search));
+      const selected = pending
+        .filter((relay) => relay !== null)
+        .filter((relay) => matches(relay, search) && !(sparesCleanupRelays && relay.isCleanupWork));
       while (selected.length > 0 && totals.remaining > 0)
         await withdraw(relays, selected.splice(0, totals.remaining), withdrawal);
       if (totals.remaining <= 0) return;
@@ -98,13 +103,14 @@ async function readRelay(
 ): Promise<PendingRelay | null> {
   const [record] = await readRecords(relays.store, [{ type: relays.type, id }], ctx);
   if (record?.state !== "open") return null;
-  const { input, submittedAt } = await readOpenHistory(relays, id, record, ctx);
+  const { input, submittedAt, isCleanupWork = false } = await readOpenHistory(relays, id, record, ctx);
   // A failed attempt moves the message. If it has not moved, it is damaged, and submits nothing.
   if (input === undefined)
     return missed !== undefined && missed.dueMs === record.dueMs ? null : await readRelay(relays, id, ctx, record);
   const relayed = input === "" ? null : relays.codec.revive(parseStoredText(input), "the input of a relay");
   const { options = {}, dueMs }: Partial<RelayInput> = relayed ?? {};
-  return { id, record, submittedAt, options, stage: firstStage(options, dueMs, relays.store.clock.wallClock()) };
+  const stage = firstStage(options, dueMs, relays.store.clock.wallClock());
+  return { id, record, submittedAt, options, stage, isCleanupWork: isCleanupWork && stage !== "delayed" };
 }
 
 /** Returns the stage in which a submission at `now` leaves its task. */

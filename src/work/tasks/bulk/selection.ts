@@ -44,6 +44,8 @@ export interface Selection extends Pick<BulkOptions, "limit">, Pick<TaskScanOpti
   readonly onRefused?: ((id: string, error: unknown) => void) | undefined;
   /** Leaves the unfinished relays of `tx.submit`, which `withdrawRelays` selects by the tasks that they would submit. */
   readonly skipsRelays?: boolean;
+  /** Leaves the relays that would submit a task with `isCleanupWork`. */
+  readonly sparesCleanupRelays?: boolean;
   /** A further test, whose result may change only with the task's record and stage. */
   readonly only?: (typeContext: TaskTypeContext, task: StoredTask) => Promise<boolean>;
   /** Gets the outcome of a relay that is withdrawn after it has made its submission, which deletes its receipt. */

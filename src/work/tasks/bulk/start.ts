@@ -22,7 +22,7 @@ export async function startBulk(
   selection: Selection,
   ctx: OperationContext,
 ): Promise<{ readonly types: Types; readonly candidates: Types; readonly totals: BulkTotals }> {
-  const [{ search, shown, onReceipt }, totals] = [selection, new BulkTotals(selection)];
+  const [{ search, shown, onReceipt, sparesCleanupRelays }, totals] = [selection, new BulkTotals(selection)];
   const isAll = "readTypes" in scope;
   const takesUnfinished = action === "cancel" || search.states.some(isUnfinished);
   await moveInbox(
@@ -33,7 +33,9 @@ export async function startBulk(
   const types = isAll ? await scope.readTypes(ctx) : [scope];
   if (action === "remove") await removeAllErrorTexts(types, ctx);
   // An operator has not seen the tasks that have yet to be submitted.
-  if (shown === undefined && takesUnfinished)
-    await withdrawRelays(isAll ? types : await relaysOf(scope, ctx), { action, search, totals, onReceipt, ctx });
+  if (shown === undefined && takesUnfinished) {
+    const withdrawal = { action, search, totals, onReceipt, sparesCleanupRelays, ctx };
+    await withdrawRelays(isAll ? types : await relaysOf(scope, ctx), withdrawal);
+  }
   return { types, candidates: isAll ? await typesWithCandidates(types, search, ctx) : types, totals };
 }

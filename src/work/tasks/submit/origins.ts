@@ -8,7 +8,7 @@ import type { RelayStaging } from "./relay.ts";
 /** If a comparison of `extraOps` fails, the submission is reported as a duplicate. */
 export type Origin =
   | { readonly kind: "submit" | "run" | "submitAll" | "member" }
-  | { readonly kind: "member"; readonly child: Pick<ChildOrigin, "followers"> }
+  | { readonly kind: "member"; readonly child: Pick<ChildOrigin, "followers" | "isCleanupWork"> }
   | { readonly kind: "transaction"; readonly staging: RelayStaging }
   | { readonly kind: "schedule"; readonly extraOps: ExtraOps; readonly at: number; readonly isInputStored?: true }
   | { readonly kind: "child"; readonly extraOps: ExtraOps; readonly child: ChildOrigin }

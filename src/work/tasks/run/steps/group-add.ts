@@ -80,7 +80,10 @@ export async function submitItems(
   const memberBytes = MEMBER_OVERHEAD_BYTES + packed.length / cursor.count;
   if (items.length !== cursor.count) throw malformed(`the items of the step ${JSON.stringify(step.name)}`);
   const parent = { type: typeContext.type, id: delivery.value.id };
-  const followers = followersBelow(typeContext.type, delivery.value);
+  const child = {
+    followers: followersBelow(typeContext.type, delivery.value),
+    isCleanupWork: delivery.value.isCleanupWork,
+  };
   const [head] = await delivery.claim.read(rangeRequest(keys.groupHead(group)));
   let total = head === undefined ? 0 : decodeHead(head).count;
   const writesAfter = (count: number): StepWrites =>
@@ -92,7 +95,7 @@ export async function submitItems(
         id: idOfMember(member),
         input,
         options,
-        followers,
+        child,
         write: putOp(keys.members(group, "open") + member.number, ""),
       };
     });

@@ -5,6 +5,7 @@
 
 import type { OnLostRead } from "../../../../client/codec/type-note.ts";
 import type { CallerScope } from "../../../../client/context/guesses/caller-scope.ts";
+import { onHandlerCancelled } from "../../../../client/context/guesses/cleanup-work.ts";
 import { HoldScope } from "../../../../client/context/hold-scope.ts";
 import { byteStringOf, type Encoded } from "../../../../client/kv/codec.ts";
 import { deleteOp, putOp } from "../../../../client/kv/requests.ts";
@@ -244,6 +245,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   /** Aborts the attempt, unless the cancellation request is for an earlier task with the same ID. */
   cancel(request: string): void {
     if (!cancels(request, this.#task.delivery.messageId)) return;
+    onHandlerCancelled(this.#holds.handler, () => this.handling);
     this.#abort({ event: "cancel", reason: taskCancelled(this.id) });
   }
 
@@ -378,6 +380,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
   }
 
   #endReplay(): void {
+    onHandlerCancelled(this.#holds.handler, () => this.handling);
     const reason = this.#abortSignal(taskCancelled(this.id));
     this.#steps?.pending.rejectAll(() => reason);
   }
@@ -433,6 +436,7 @@ export class Attempt<State> implements TaskContext<State>, StepHost, CacheableRu
     // In a batch, `handler` only joins the shared call, which has its own scope and items.
     if (callerScope === undefined) return (this.handling = handler(input, this));
     const context = contextFor(this);
+    if (this.#task.delivery.value.isCleanupWork === true) this.#holds.handler.cleanupWork ??= callerScope;
     return (this.handling = this.#holds.run(() => handler(input, context), callerScope));
   }
 
