@@ -75,7 +75,7 @@ import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { type QueueServices, queueServices } from "../work/queue/queue-state.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { warnBeforeQuota } from "../work/storage/quota-check.ts";
-import { hooksOption, setHooks, type TaskHooks } from "../work/tasks/run/hooks.ts";
+import { hooksOption, type TaskHooks } from "../work/tasks/run/hooks.ts";
 import { Tasks } from "../work/tasks/tasks.ts";
 import { TOPIC, Topic, type TopicOptions } from "../work/topics/topic.ts";
 import { type TopicServices, topicServices } from "../work/topics/topic-state.ts";
@@ -174,7 +174,6 @@ export class Quorate implements AsyncDisposable {
     const { sessionTtlMs, defaultTimeoutMs, outageTimeoutMs, transactions, logger } = options;
     this.store = store;
     registryOf(store).add(options.classes);
-    setHooks(store, options.hooks);
     setDefaultTimeout(store, defaultTimeoutMs, outageTimeoutMs);
     this.capabilities = storeCapabilities(sessionTtlMs ?? DEFAULT_TTL_MS);
     this.kv = Kv.on(store);
@@ -191,6 +190,7 @@ export class Quorate implements AsyncDisposable {
     this.#topics = topicServices(this.#session, this.#writers);
     this.tasks = new Tasks(this.#session, this.#writers);
     this.entities = new Entities(this.#writers, this.tasks);
+    this.tasks.setHooks(options.hooks);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));
     rememberPartitions(store, {
       read: (call, used) => surveyOwnership(store, call, used),

@@ -14,4 +14,4 @@ export {
   tasksWithSteps,
 } from "./operations/hosting/replay.ts";
 export { type Caller, WrappedRun } from "./operations/hosting/wrapped-run.ts";
-export { hooksOption, setHooks } from "./tasks/run/hooks.ts";
+export { hooksOption } from "./tasks/run/hooks.ts";

@@ -152,3 +152,34 @@ scenario("a replacement cancels the children of the holder's earlier runs", asyn
   await assert.rejects(first.result(), { code: "TASK_CANCELLED" });
   assert.equal(await child.count({ state: "cancelled" }), 1);
 });
+
+for (const workers of [1, 2]) {
+  scenario(
+    `a key that is replaced every 7 s joins each 30 s batch of ${workers} workers`,
+    async ({ q, sleep }, world) => {
+      const indexed = [];
+      const index = (tasks) => void indexed.push(...tasks.map(({ input }) => input));
+      for (let count = 0; count < workers; count++)
+        addClient(world).q.tasks.type("t").workBatch(index, { maxWaitMs: 30_000 });
+      await sleep(1_000);
+      for (let version = 1; version <= 20; version++) {
+        await q.tasks.type("t").submit(version, { unique });
+        await sleep(7_000);
+      }
+      if (workers === 1) assert.deepEqual(indexed, [5, 10, 15, 20]);
+      else assert.ok(indexed.length >= 3, `indexed: ${indexed.join()}`);
+    },
+  );
+}
+
+scenario("a batch worker ends a cancelled task at once, and runs the others in their batch", async ({ q, sleep }) => {
+  const [type, batches] = [q.tasks.type("t"), []];
+  type.workBatch((tasks) => void batches.push(tasks.map(({ input }) => input)), { maxWaitMs: 30_000 });
+  const [cancelled] = await type.submitAll([1, 2, 3].map((input) => ({ input })));
+  await sleep(2_000);
+  await cancelled.cancel();
+  await sleep(1_000);
+  assert.deepEqual([(await cancelled.status()).state, batches], ["cancelled", []]);
+  await sleep(30_000);
+  assert.deepEqual(batches, [[2, 3]]);
+});

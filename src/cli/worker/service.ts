@@ -12,7 +12,7 @@ import type { TaskModule, WorkerProcessOptions } from "../../api/worker-module.t
 import { hasCode } from "../../client/context/operation-context.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { stayAlive } from "../../shared/node/hold-process.ts";
-import { SharedLimit, setHooks } from "../../work/hosting.ts";
+import { SharedLimit } from "../../work/hosting.ts";
 import { asUsageError, withQuorate } from "../client-options.ts";
 import { callError, ExitCode, errorLine, exitCodeOf, oneLine } from "../failure.ts";
 import type { Terminal } from "../terminal.ts";
@@ -92,7 +92,7 @@ export class WorkerService {
   async #serve(q: Quorate, module: TaskModule, options: WorkerProcessOptions): Promise<void> {
     const log = this.#log;
     logOf(q.store.clock).attach(log.logger);
-    setHooks(q.store, options.hooks);
+    q.tasks.setHooks(options.hooks);
     const { metricsPort: port, metricsHost: host = "127.0.0.1", concurrency, totalConcurrency } = this.#flags;
     const monitoring = { isReady: () => this.#isReady, stepDurations: this.#flags.stepDurations === true };
     using monitor = port === undefined ? null : await serveMonitor(q, { host, port }, monitoring);

@@ -8,7 +8,6 @@ import * as is from "../../shared/arguments/rules.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import type { TaskDetails } from "../../work/tasks/admin/listing/status.ts";
 import { isAmbiguity } from "../../work/tasks/format/ambiguity.ts";
-import { setHooks } from "../../work/tasks/run/hooks.ts";
 import { childTypeOf } from "../../work/tasks/run/steps/children.ts";
 import type { RunningTaskHandler } from "../../work/tasks/run/workflow-context.ts";
 import type { TaskType } from "../../work/tasks/task-type.ts";
@@ -220,7 +219,7 @@ export class WorkflowRun<In, Out> {
         killed.resolve();
       },
     };
-    setHooks(q.store, tracedHooks(this.#settings.hooks, this.#trace, worker, killed.promise));
+    q.tasks.setHooks(tracedHooks(this.#settings.hooks, this.#trace, worker, killed.promise));
     const types: TaskDefinition<unknown, unknown>[] = [];
     const define = q.tasks.define.bind(q.tasks);
     const typeOf = q.tasks.type.bind(q.tasks) as (...args: unknown[]) => TaskType<unknown, unknown>;

@@ -31,6 +31,7 @@ import type { TaskPurgeOptions } from "./bulk/remove.ts";
 import { erase, type TaskEraseOptions } from "./erase.ts";
 import type { TaskStage } from "./format/stage.ts";
 import type { TaskMessages } from "./format/task/message-types.ts";
+import type { TaskHooks } from "./run/hooks.ts";
 import type { RunningTaskHandler } from "./run/workflow-context.ts";
 import type { ListedErrors } from "./store/options/error-catalog.ts";
 import { type SubmitOptions, type TaskOptions, type ValidatedTaskOptions } from "./store/options/options.ts";
@@ -56,6 +57,7 @@ export class TaskDefinition<
   Messages extends TaskMessages = TaskMessages,
 > extends TaskType<In, Out, Parsed, Messages> {
   readonly #handler: RunningTaskHandler<Parsed, Out, State, Messages>;
+  readonly #services: TaskServices;
 
   /** @internal Use `q.tasks.define()`. */
   constructor(
@@ -66,6 +68,7 @@ export class TaskDefinition<
   ) {
     super(services, name, options);
     this.#handler = handler;
+    this.#services = services;
     const { settings } = this.childType.typeContext;
     if (settings.role === "producer") settings.role = "definer";
     services.sessions.store.databaseServer?.inbox?.define(name, undefined);
@@ -74,7 +77,8 @@ export class TaskDefinition<
   /** @internal Returns what a replay needs of a definition, or undefined for any other value. */
   static workflowOf(given: unknown): Workflow | undefined {
     if (!(given instanceof TaskDefinition)) return undefined;
-    return { typeContext: given.childType.typeContext, options: TaskType.optionsOf(given), handler: given.#handler };
+    const { typeContext } = given.childType;
+    return { typeContext, options: TaskType.optionsOf(given), handler: given.#handler, hooks: given.#services.hooks };
   }
 
   /**
@@ -118,6 +122,11 @@ export class Tasks {
       typeContexts: new Map(),
       errorCatalogs: new Map(),
     };
+  }
+
+  /** @internal Sets the client option `hooks`, for the workers that start later. */
+  setHooks(hooks: TaskHooks | undefined): void {
+    this.#services.hooks = hooks;
   }
 
   /** @internal Returns the same tasks with other codecs, for the dashboard. */
@@ -213,9 +222,10 @@ export class Tasks {
 
   /**
    * Cancels the tasks with these labels in all types, waits for their handlers and cleanup steps, and deletes them. Returns
-   * their number. It also waits for the tasks that are submitted meanwhile without a delay. Not atomic, but safe to repeat.
+   * their number. It lets a task without a delay run if a cleanup or a cancelled handler has submitted it, or if it is
+   * submitted meanwhile. Not atomic, but safe to repeat.
    * @throws QuorateError `FAILED_PRECONDITION` if an active schedule has the labels, a failed task's cleanup needs an operator,
-   * or a task that was submitted meanwhile has failed or remains; `TIMEOUT` if a task has not ended within `waitMs`
+   * or a task that it lets run has failed or remains; `TIMEOUT` if a task has not ended within `waitMs`
    */
   erase(options: TaskEraseOptions): Promise<number> {
     return erase(this.#services.sessions.store, (name) => this.type(name), options);

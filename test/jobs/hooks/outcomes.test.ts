@@ -1,7 +1,7 @@
 /** What hooks enclose, and how their `next()` settles. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { snooze } from "../../../src/core.ts";
+import { Quorate, snooze } from "../../../src/core.ts";
 import { never, recordingHooks, setUp } from "./fixture.ts";
 
 function setUpRecording(options = {}) {
@@ -159,4 +159,17 @@ test("a group's add has a hook, but the library's own steps and batch handlers h
     ["add: page"],
   );
   assert.deepEqual(new Set(calls.run.map(({ type }) => type)), new Set(["job", "child"]));
+});
+
+test("each client on a store has its own hooks, or none", async () => {
+  const seen: string[] = [];
+  const hooksOf = (name: string) => ({ run: ({ type }, next) => (seen.push(`${name} ${type}`), next()) });
+  const { q, run } = setUp(hooksOf("first"));
+  const clients = { a: q, b: new Quorate(q.store, { hooks: hooksOf("second") }), c: new Quorate(q.store) };
+  for (const [name, client] of Object.entries(clients)) {
+    const type = client.tasks.define(name, () => 1);
+    type.start();
+    await run(type.run(null));
+  }
+  assert.deepEqual(seen, ["first a", "second b"]);
 });

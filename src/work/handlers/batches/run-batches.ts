@@ -44,12 +44,16 @@ export async function runBatches<Item extends Batchable>(
   await Promise.all(Array.from({ length: settings.concurrency }, () => loop(() => false)));
 }
 
-/** Returns the loop that each concurrent handler runs. It ends when the buffer closes, or `retire` returns true between batches. */
+/**
+ * Returns the loop that each concurrent handler runs. It ends when the buffer closes, or `retire` returns true between batches.
+ * @param prune may remove items from the buffer, whenever a batch looks at it
+ */
 export function batchLoop<Item extends Batchable>(
   buffer: ReceiveBuffer<Item>,
   settings: BatchSettings,
   run: (batch: readonly Item[]) => Promise<readonly Item[]>,
   slots?: SharedSlots,
+  prune?: () => void,
 ): (retire: () => boolean) => Promise<void> {
   if (slots !== undefined)
     slots.onBatchDue = (): void => {
@@ -59,7 +63,7 @@ export function batchLoop<Item extends Batchable>(
   let forming: Promise<readonly Item[]> = Promise.resolve([]);
   const loop = async (retire: () => boolean): Promise<void> => {
     for (;;) {
-      forming = forming.then(() => nextBatch(buffer, settings, retire, slots));
+      forming = forming.then(() => nextBatch(buffer, settings, retire, slots, prune));
       const whole = await forming;
       if (whole.length === 0) return;
       const parts = [whole];
@@ -90,11 +94,14 @@ async function nextBatch<Item extends Batchable>(
   { size, maxWaitMs, refillMs, sharedStarts, clock }: BatchSettings,
   retire: () => boolean,
   slots: SharedSlots | undefined,
+  prune: (() => void) | undefined,
 ): Promise<readonly Item[]> {
   const runsAlone = (item: Item): boolean => (item.isLastAttempt ? item.attempt > 1 || !sharedStarts : item.isSuspect);
   const freeAt = clock.now();
+  let dueAt = Number.NEGATIVE_INFINITY;
   for (;;) {
     if (retire()) return [];
+    prune?.();
     const items = buffer.peek();
     const [first] = items;
     if (first === undefined) {
@@ -104,7 +111,8 @@ async function nextBatch<Item extends Batchable>(
       continue;
     }
     const limit = Math.min(size, first.batchLimit);
-    const dueAt = buffer.filledAt + maxWaitMs;
+    // A window outlasts the items that opened it, or a task that is replaced again and again would never run.
+    if (buffer.filledAt >= dueAt) dueAt = buffer.filledAt + maxWaitMs;
     const startAt = buffer.hasBacklog ? Math.max(dueAt, freeAt) + refillMs : dueAt;
     const waitMs = items.length >= limit || slots?.isWanted === true ? 0 : startAt - clock.now();
     let batch: readonly Item[];

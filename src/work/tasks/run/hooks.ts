@@ -58,14 +58,3 @@ export interface TaskHooks {
 const HOOKS: Spec<TaskHooks> = { run: is.callback, step: is.callback, cacheRuns: is.boolean, [STRICT]: true };
 
 export const hooksOption: Rule = implementation(HOOKS);
-
-const byStore = new WeakMap<object, TaskHooks>();
-
-/** Sets the hooks of the client that uses this store, for its later workers. */
-export function setHooks(store: object, hooks: TaskHooks | undefined): void {
-  if (hooks !== undefined) byStore.set(store, hooks);
-}
-
-export function hooksOf(store: object): TaskHooks | undefined {
-  return byStore.get(store);
-}

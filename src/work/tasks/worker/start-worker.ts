@@ -17,12 +17,13 @@ import { checkFollowers } from "./services/followers.ts";
 import type { TaskWorkerParts } from "./shared/worker-parts.ts";
 import { type TaskBatching, TaskWorker, type TaskWorkerOptions } from "./task-worker.ts";
 
-interface WorkedType extends Pick<TaskWorkerParts, "typeContext" | "typeOptions" | "storeInput" | "startSending"> {
+interface WorkedType
+  extends Pick<TaskWorkerParts, "typeContext" | "typeOptions" | "hooks" | "storeInput" | "startSending"> {
   readonly queue: Queue<Job>;
 }
 
 export function startWorker<Out>(
-  { typeContext, queue, typeOptions, storeInput, startSending }: WorkedType,
+  { typeContext, queue, typeOptions, hooks, storeInput, startSending }: WorkedType,
   work: Handler | TaskBatching,
   options: TaskWorkerOptions,
   isDefinition = false,
@@ -62,6 +63,7 @@ export function startWorker<Out>(
     {
       typeContext,
       typeOptions,
+      hooks,
       consumer,
       settings: own,
       encodedSettings,

@@ -395,7 +395,17 @@ export class TaskWorker<Out = unknown> implements AsyncDisposable {
         this.#checkPause();
       }
     };
-    return batchLoop(consumer.unstarted(), batching.settings, run, sharedSlots);
+    const buffer = consumer.unstarted();
+    // The successor with a cancelled task's unique key waits for its end. That needs no slot, because no handler is called.
+    const endCancelled = (): void => {
+      if (buffer.isClosed) return;
+      const cancelled = buffer.remove((each) => each.held && this.#runner.hasCancellation(each));
+      const tasks = cancelled.flatMap((each) => this.#taskOf(each, settlements) ?? []);
+      if (tasks.length > 0) settlements.add(new TaskBatch(parts).run(tasks).then(() => undefined));
+    };
+    this.#runner.afterCancellation = endCancelled;
+    // A request can also arrive before its task.
+    return batchLoop(buffer, batching.settings, run, sharedSlots, endCancelled);
   }
 
   /** Stops the worker, and returns null, if the message is not a task. */

@@ -7,7 +7,7 @@ import type { StepData } from "../../format/steps/step-format.ts";
 import { withInputTypes } from "../../format/task/format.ts";
 import type { Job } from "../../format/task/record.ts";
 import { OverrideView } from "../../limits/override-view.ts";
-import { hooksOf, type TaskHooks } from "../../run/hooks.ts";
+import type { TaskHooks } from "../../run/hooks.ts";
 import type { DryRun, StepRunnerParts } from "../../run/run-parts.ts";
 import { decodeOutcome, type StoredOutcome } from "../../store/dependencies.ts";
 import type { AnyTaskOptions } from "../../store/options/options.ts";
@@ -26,6 +26,7 @@ export interface Workflow {
   readonly typeContext: TaskTypeContext;
   readonly options: AnyTaskOptions;
   readonly handler: Handler;
+  readonly hooks: TaskHooks | undefined;
 }
 
 export class ReplayedTask extends ClaimedTask {
@@ -40,7 +41,7 @@ export class ReplayedTask extends ClaimedTask {
     this.#worker = worker;
     this.#history = history;
     this.#dryRun = dryRun;
-    this.#hooks = hooksOf(workflow.typeContext.store);
+    this.#hooks = workflow.hooks;
     this.callerScope = { isActive: true };
     const { log } = this.stepParts();
     for (const [path, value] of data) log.data.set(path, value);

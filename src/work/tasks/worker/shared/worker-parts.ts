@@ -11,6 +11,7 @@ import type { Job } from "../../format/task/record.ts";
 import type { OverrideView } from "../../limits/override-view.ts";
 import type { UsageView } from "../../limits/usage-view.ts";
 import type { TaskStepFailed } from "../../run/failure-event.ts";
+import type { TaskHooks } from "../../run/hooks.ts";
 import type { AnyTaskOptions, KeyLimits, TaskOptions, TypeLimits } from "../../store/options/options.ts";
 import type { Settings } from "../../store/options/type-settings.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
@@ -28,6 +29,7 @@ export interface TaskWorkerParts {
   readonly typeContext: TaskTypeContext;
   /** The type's options, without defaults. */
   readonly typeOptions: AnyTaskOptions;
+  readonly hooks: TaskHooks | undefined;
   readonly consumer: Consumer<Job>;
   readonly settings: Settings;
   readonly encodedSettings: string;
