@@ -37,7 +37,34 @@ function missed({ older, newer }: Difference): number {
   return before - after;
 }
 
+/** Whether the newer version has indexed every version of a document that the older one has. */
+function indexesMore({ older, newer }: Difference): boolean {
+  const versionsIn = (lines: string): string[] =>
+    lines.split("\n").flatMap((line) => line.match(/\d+/g)?.map((version) => `${line.split(":")[0]} ${version}`) ?? []);
+  return new Set(versionsIn(older)).isSubsetOf(new Set(versionsIn(newer)));
+}
+
 export const INTENDED: readonly Intended[] = [
+  // Workflows
+  {
+    part: "workflows",
+    scenario: /index\.replace/,
+    fact: /^index\.replace/,
+    older: /^(index of \w: .*\n?)+$/,
+    newer: /^(index of \w: \d.*\n?)+$/,
+    holds: indexesMore,
+    changelog: "A task that was replaced every few seconds missed its batches.",
+    plan: '{"script":[],"calls":[{"label":1,"delayMs":100,"actions":["index.replace(a)","sleep(3 s)","index.replace(a)","sleep(3 s)","index.replace(a)"]}]}',
+  },
+  {
+    part: "workflows",
+    scenario: /refundFails: true/,
+    fact: /^tasks\.erase\(\{ labels \}\)/,
+    older: /^result: \d+(\n(task|followers of) .*)*$/,
+    newer: /^result: FAILED_PRECONDITION(\n(task|followers of) .*)*$/,
+    changelog: "Every call waits for that task, and refuses while it has failed",
+    plan: '{"script":[{"kind":"onCancel","label":0,"name":"refund"},{"kind":"receive","label":1,"name":"shipped"}],"calls":[{"label":1,"after":1,"delayMs":1000,"actions":["order.cancel()","sleep(3 s)","tasks.erase({ labels })"]}],"refundFails":true}',
+  },
   // Short waits: `older` is without them.
   {
     part: "short waits",

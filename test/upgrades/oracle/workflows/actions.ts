@@ -18,6 +18,8 @@ export interface Operator {
   submitAll(): Promise<unknown>;
   /** Adds an item to the customer's digest. */
   collect(): Promise<unknown>;
+  /** Submits a document's next version to a batch handler, in place of the one before. */
+  save(document: string): Promise<unknown>;
   /** Drains the first worker of the workflows, and starts another after a while. */
   restart(downMs: number): Promise<void>;
   /** Holds back the timers and responses of the process that has last run the first workflow. Returns at once. */
@@ -81,6 +83,8 @@ const special = {
   "order.retry({ keepCheckpoint })": ({ order }) => order.retry({ keepCheckpoint: true }),
   "orders.retryFailed({ no checkpoint })": ({ orders }) => orders.retryFailed({ keepCheckpoint: false }),
   "digests.collect()": (operator) => operator.collect(),
+  "index.replace(a)": (operator) => operator.save("a"),
+  "index.replace(b)": (operator) => operator.save("b"),
   "tasks.erase({ labels })": ({ q }) => q.tasks.erase({ labels, waitMs: 5_000 }),
 } satisfies Record<string, (operator: Operator) => Promise<unknown>>;
 

@@ -8,7 +8,7 @@ import { ACTIONS, addresses, labels, type Operator } from "./actions.ts";
 import { readFinalState } from "./final-state.ts";
 import { Fleet } from "./fleet.ts";
 import { Journal, type Observation, type TaskName } from "./journal.ts";
-import { groupName, type Host, RACED } from "./probe.ts";
+import { groupName, type Host, RACED, type Shared } from "./probe.ts";
 import { type Call, KEY_LIMITS, mapInstructions, type Scenario } from "./scenario.ts";
 import type { Version } from "./version.ts";
 
@@ -55,7 +55,7 @@ class Application {
   readonly #journal: Journal;
   readonly #q: Quorate;
   readonly #types: Host["types"];
-  readonly #shared: Omit<Host, "types">;
+  readonly #shared: Shared;
   /** For each label: how many of its positions the first workflow and its descendants have reached. */
   readonly #reached = new Map<number, number>();
   readonly #latest = { group: "none", message: "none" };
@@ -202,6 +202,11 @@ class Application {
       submit: (options) => orders.submit(input, { ...usual, ...options }),
       submitAll: () => orders.submitAll([item(0), item(1)]),
       collect: () => this.#q.tasks.type("digest").submit([++this.#collected], { labels, debounce: DIGEST }),
+      save: (document) => {
+        const version = this.#journal.countVisit(`document ${document}`);
+        const unique = { key: document, until: "finished", onConflict: "replace" } as const;
+        return this.#q.tasks.type("index").submit({ document, version }, { unique });
+      },
       restart: (downMs) => this.#fleet.restart(downMs),
       stall: (ms) => this.#fleet.stall(FIRST, ms),
       sleep: (ms) => this.#sleep(ms),

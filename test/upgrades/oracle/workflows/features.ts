@@ -9,7 +9,7 @@ import { type Instruction, instructionsIn, type Script } from "../../../../src/s
 import type { Action } from "./actions.ts";
 import { drawCall, drawScenario } from "./draw.ts";
 import { type Call, KEY_LIMITS, mapInstructions, type Scenario } from "./scenario.ts";
-import { drawBacklog, drawRacedGroup, drawRefund, drawSuccessor } from "./themes.ts";
+import { drawBacklog, drawErasedRefund, drawRacedGroup, drawRefund, drawSuccessor } from "./themes.ts";
 import type { Version } from "./version.ts";
 
 interface Draw {
@@ -37,6 +37,7 @@ const FEATURES: Record<string, Feature> = {
   },
   successors: { since: "0.12", share: 0.05, add: (_, { random, has }) => drawSuccessor(random, has("0.13")) },
   backlogs: { since: "0.11", share: 0.01, add: (_, { random }) => drawBacklog(random) },
+  "erased refunds": { since: "0.14", share: 0.03, add: (_, { random }) => drawErasedRefund(random) },
   "repeated names": { since: "0.11", share: 0.15, add: withRepeatedNames },
   checkpoints: { since: "0.11", share: 0.08, add: withCheckpoints },
   "keys with limits": { since: "0.11", share: 0.12, add: withKeys },
@@ -57,6 +58,7 @@ const FEATURES: Record<string, Feature> = {
         pick(random, ["orders.submit()", "orders.submitAll()"] as const),
       ]),
   },
+  "replacing in batches": { since: "0.13", share: 0.05, add: withBatches },
   erasing: {
     since: "0.13",
     share: 0.06,
@@ -137,4 +139,14 @@ function withDigests(base: Scenario, { random }: Draw): Scenario {
   const others: Action[] = [collect, collect, collect, "sleep(3 s)", "tasks.cancelAll({ labels })"];
   const between = Array.from({ length: 1 + random.below(3) }, () => pick(random, others));
   return withCall(base, random, [collect, ...between, collect]);
+}
+
+/** Documents are saved every 3 s, and their batches wait for less or longer. */
+function withBatches(base: Scenario, { random }: Draw): Scenario {
+  const save = (): Action => (random.bernoulli(0.8) ? "index.replace(a)" : "index.replace(b)");
+  const later = Array.from({ length: 2 + random.below(4) }, (): Action[] => ["sleep(3 s)", save()]);
+  const batchMs = pick(random, [500, 4_400, 5_000]);
+  // A later point is often not reached.
+  const first = instructionsIn(base.script).find(({ kind }) => ["step", "sleep", "receive", "call"].includes(kind));
+  return withCall({ ...base, batchMs }, random, [save(), ...later.flat()], { ...AT_THE_END, after: first?.label });
 }

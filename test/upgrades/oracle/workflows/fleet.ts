@@ -5,7 +5,7 @@ import { isReadOnly } from "../../../../src/server/state-machine/keyspace.ts";
 import type { TxnResult } from "../../../../src/shared/wire/kv.ts";
 import type { TypeName } from "../../../../src/simulator/cluster/steps/script.ts";
 import type { Requests } from "./journal.ts";
-import { type Host, type Input, Probe } from "./probe.ts";
+import { type Host, type Input, Probe, type Shared } from "./probe.ts";
 import { handlerSource, KEY_LIMITS, type Scenario } from "./scenario.ts";
 import type { Version } from "./version.ts";
 
@@ -29,7 +29,7 @@ export class Fleet {
   readonly #scenario: Scenario;
   readonly #world: World;
   readonly #latencies: Latencies;
-  readonly #shared: Omit<Host, "types">;
+  readonly #shared: Shared;
   readonly #clients: ReturnType<World["client"]>[] = [];
   /** The workers of the workflows, oldest first. */
   readonly #workers: { drain(): Promise<unknown> }[] = [];
@@ -37,7 +37,7 @@ export class Fleet {
   readonly #runners = new Map<string, Quorate>();
   readonly #reads: Record<Reads, number> = { "reads of workers": 0, "reads of the operator": 0 };
 
-  constructor(version: Version, scenario: Scenario, world: World, latencies: Latencies, shared: Omit<Host, "types">) {
+  constructor(version: Version, scenario: Scenario, world: World, latencies: Latencies, shared: Shared) {
     this.#version = version;
     this.#scenario = scenario;
     this.#world = world;
@@ -47,7 +47,7 @@ export class Fleet {
   }
 
   start(): void {
-    const { shipments, workers = 1, follows, calls } = this.#scenario;
+    const { shipments, workers = 1, follows, calls, script } = this.#scenario;
     for (let count = 0; count < workers; count++) {
       this.#startWorkers(shipments === undefined ? ["flow", "child"] : ["flow"]);
       if (shipments === "remote") this.#startWorkers(["child"]);
@@ -55,6 +55,28 @@ export class Fleet {
     if (follows) this.#startPlainWorker("alert", (ended: EndedTask) => void this.followers.push(ended));
     if (calls?.some(({ actions }) => actions.includes("digests.collect()")))
       this.#startPlainWorker("digest", (items: number[]) => this.#shared.journal.append("digests", items.join("+")));
+    if (calls?.some(({ actions }) => actions.some((action) => action.startsWith("index.")))) this.#startIndexer();
+    if (script.some((each) => each.kind === "onCancel" && each.name === "refund")) this.#startRefunds();
+  }
+
+  #startIndexer(): void {
+    const { tasks } = this.#connect(this.#latencies.workerMs, "reads of workers");
+    tasks.type<{ document: string; version: number }, void>("index").workBatch(
+      (batch) => {
+        for (const { input } of batch) this.#shared.journal.append(`index of ${input.document}`, `${input.version}`);
+      },
+      { maxWaitMs: this.#scenario.batchMs ?? 5_000 },
+    );
+  }
+
+  #startRefunds(): void {
+    const { tasks } = this.#connect(this.#latencies.workerMs, "reads of workers");
+    const pay = (at: string): void => {
+      const fails = this.#scenario.refundFails === true;
+      this.#shared.journal.append(`payment of ${at}`, fails ? "fails" : "succeeds");
+      if (fails) throw this.#shared.errors.create("nonRetryable", `injected <${at}>`);
+    };
+    tasks.define("refund", pay).start().on("failed", ignore);
   }
 
   async restart(downMs: number): Promise<void> {
@@ -123,7 +145,10 @@ export class Fleet {
       flow: q.tasks.define("order", handler, { ...options, ...(perKey && { perKey: KEY_LIMITS[perKey] }) }),
       child: q.tasks.define("shipment", handler, options),
     };
-    const host: Host = Object.assign(Object.create(this.#shared), { types });
+    const host: Host = Object.assign(Object.create(this.#shared), {
+      types,
+      refunds: () => q.tasks.type<string, void>("refund"),
+    });
     for (const kind of kinds) {
       const worker = types[kind].start({ concurrency });
       worker.on("failed", ignore);

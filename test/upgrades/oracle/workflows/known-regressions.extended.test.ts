@@ -1,16 +1,17 @@
 /**
- * The search finds the regressions of 0.12 and of 0.13, and shrinks each to its essence. A change to what a seed draws needs
+ * The search finds the regressions of 0.12 to 0.14, and shrinks each to its essence. A change to what a seed draws needs
  * new seeds here: search with `QUORATE_VERSIONS` set to the release before it and the release.
  */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { V0_11, V0_12, V0_13 } from "../../releases.ts";
+import { V0_11, V0_12, V0_13, V0_14 } from "../../releases.ts";
 import { scenarioOf } from "./features.ts";
 import { findingsOf, findUnlisted, report, shrunk } from "./findings.ts";
 import { loadPairs, skipReason } from "./search.ts";
 
 const SINCE_0_11 = [V0_11[0], V0_12[0]] as const;
 const SINCE_0_12 = [V0_12[0], V0_13[0]] as const;
+const SINCE_0_13 = [V0_13[0], V0_14[0]] as const;
 const FAILED_PARENT = /^tasks.cancelAll\(\{ labels \}\) during a short wait: cancelled becomes failed/;
 const IN_0_12 = [
   ["cancelAll() fails a parent in its short wait", "workflows", 403, FAILED_PARENT],
@@ -44,9 +45,19 @@ const IN_0_13 = [
   ["a retry with a limit reads every failed task", "workflows", 229, /^reads of the operator.*perKey.*retryFailed/s],
 ] as const;
 
+const IN_0_14 = [
+  [
+    "a replaced task misses its batch",
+    "workflows",
+    145,
+    /^index.replace\(a\)\n.*\n  index of a: 2, 3\n.*\n  index of a: (3|\(none\))\n/,
+  ],
+] as const;
+
 for (const [release, versions, known] of [
   ["0.12", SINCE_0_11, IN_0_12],
   ["0.13", SINCE_0_12, IN_0_13],
+  ["0.14", SINCE_0_13, IN_0_14],
 ] as const) {
   for (const [title, part, seed, symptom] of known) {
     test(`finds that in ${release} ${title}`, { skip: skipReason(versions) }, async () => {

@@ -20,12 +20,16 @@ export interface Host {
   readonly errors: Errors;
   readonly instructions: ReadonlyMap<number, Instruction>;
   readonly types: Record<TypeName, TaskType<Input, string>>;
+  refunds(): TaskType<string, void>;
   /** Whether the operator has begun a retry, and so has fixed the faults that last until then. */
   isRepaired: boolean;
   wallClock(): number;
   sleep(ms: number, signal?: AbortSignal): Promise<void>;
   onReached(at: string, instruction: Instruction, type: TypeName, id: string): void;
 }
+
+/** What the hosts of all workers have in common. */
+export type Shared = Omit<Host, "types" | "refunds">;
 
 type Work = (step: RunningStep) => Promise<string>;
 
@@ -87,6 +91,7 @@ export class Probe {
       const isSelected = work.onlyIn === undefined || local.endsWith(`.${work.onlyIn}`);
       if (isSelected && this.#isFailing(work.fails, execution.number))
         throw this.errors.create(work.error ?? "code", `injected <${at}>`);
+      if (local === "refund") await this.#host.refunds().submit(at, { id: step.key, labels: this.#task.info().labels });
       execution.outcome = "succeeds";
       return at;
     } finally {

@@ -31,8 +31,10 @@ for (const entry of INTENDED.filter(({ part }) => part === "workflows" || part =
 test("the sample draws every feature, but none that a compared version lacks", () => {
   const drawn = (number: string): string => JSON.stringify(SEEDS.map((seed) => scenarioOf(seed, [{ number }])));
   const since012 = ["status", "timeLimit", "restart", "stall", "perKey", "checkpoint", "join", '"workers"'];
-  const since013 = ["follows", "collect", "replace", "erase", "keepCheckpoint"];
-  const featuresIn = (plans: string) => [...since012, ...since013].filter((word) => plans.includes(word));
+  const since013 = ["follows", "collect", "replace", "erase", "keepCheckpoint", "batchMs"];
+  const all = [...since012, ...since013, "refundFails"];
+  const featuresIn = (plans: string) => all.filter((word) => plans.includes(word));
+  assert.deepEqual(featuresIn(drawn("0.14.0")), all);
   assert.deepEqual(featuresIn(drawn("0.13.0")), [...since012, ...since013]);
   assert.deepEqual(featuresIn(drawn("0.12.0")), since012);
 });

@@ -37,6 +37,10 @@ export interface Scenario {
   readonly join?: "done" | "settled";
   /** Whether failures and cancellations have followers. */
   readonly follows?: boolean;
+  /** The `maxWaitMs` of the batch handler that indexes documents. Default: 5,000. */
+  readonly batchMs?: number;
+  /** Whether the task fails that a cleanup with the name "refund" submits. */
+  readonly refundFails?: boolean;
 }
 
 export const KEY_LIMITS = {

@@ -100,3 +100,13 @@ export function drawBacklog(random: SeededRandom): Scenario {
   const keys = random.bernoulli(0.7) && ({ perKey: "serial" } as const);
   return { script, calls: [{ label: 1, delayMs: 1_000, actions }], copies: 60, concurrency: 4, ...keys };
 }
+
+/** A cleanup hands its refund to a task, which may fail. The customer is erased at once, twice, or after a cancellation. */
+export function drawErasedRefund(random: SeededRandom): Scenario {
+  const w = new Writer(random);
+  const script = [w.one("onCancel", { name: "refund" }), w.one("receive", { name: "shipped" })];
+  const erase: Action = "tasks.erase({ labels })";
+  const actions = pick<Action[]>(random, [[erase], [erase, erase], ["order.cancel()", "sleep(3 s)", erase]]);
+  const calls = [{ label: 1, after: script[1].label, delayMs: 1_000, actions }];
+  return { script, calls, ...(random.bernoulli(0.6) && { refundFails: true }) };
+}
