@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { AsyncResource } from "node:async_hooks";
 import { once } from "node:events";
 import { test } from "node:test";
-import { HOUR, labelled } from "./labels-support.ts";
+import { HOUR, ignore, labelled } from "./labels-support.ts";
 
 const labels = { customer: "ann" };
 
@@ -25,7 +25,7 @@ async function cancelled(handlerOf, attempts = 1) {
 }
 
 const inCleanup = (work) => async (_, task) => {
-  task.onCancel("refund", async () => void (await work()));
+  task.onCancel("refund", () => Promise.try(work).then(ignore));
   await task.receive("shipped");
 };
 
@@ -64,7 +64,7 @@ const SHAPES = {
     },
   "a step of a cleanup's workflow": (tools) => inWorkflow(tools, (task) => task.step("pay", () => tools.submit())),
   "a spawn of a cleanup's workflow": (tools) =>
-    inWorkflow(tools, async (task) => void (await task.spawn("pay", tools.refund, null))),
+    inWorkflow(tools, (task) => task.spawn("pay", tools.refund, null).then(ignore)),
   "a group of a cleanup's workflow": (tools) =>
     inWorkflow(tools, async (task) => {
       const group = task.group("all", tools.refund);
