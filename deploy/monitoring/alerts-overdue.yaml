@@ -1,4 +1,4 @@
-# Prometheus alert rules for tasks and schedules that are overdue, and for failing or unowned partitions. Load them beside alerts.yaml, and adjust the thresholds.
+# Prometheus alert rules for overdue or failing tasks, entities, partitions and schedules. Load them beside alerts.yaml, and adjust the thresholds.
 groups:
   - name: quorate-overdue
     rules:
@@ -12,6 +12,7 @@ groups:
         expr: |
           max by (namespace, quorate_task_type) (quorate_task_unserved) > 0
           unless on (namespace, quorate_task_type) quorate_task_paused == 1
+          unless on (namespace, quorate_task_type) quorate_entity_overdue_seconds
         for: 5m
         labels: { severity: critical }
         annotations:
@@ -54,6 +55,27 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $value | humanizePercentage }} of the attempts of the step {{ $labels.quorate_step_name }} in {{ $labels.quorate_task_type }} fail. The dashboard shows the latest error."
+      - alert: QuorateEntitiesOverdue
+        expr: |
+          max by (namespace, quorate_entity_type, quorate_entity_work) (
+            quorate_entity_overdue_seconds unless on (namespace, quorate_task_type) quorate_task_paused == 1
+          ) > 60
+        for: 2m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.quorate_entity_work }} of the entities {{ $labels.quorate_entity_type }} are overdue. Call start() in a process that keeps running, or raise its concurrency."
+      # An alarm is retried at least every 5 minutes. `for` exceeds the range, so that a short rolling deploy fires nothing.
+      - alert: QuorateEntitiesFailing
+        expr: sum by (namespace, quorate_entity_type, quorate_entity_work) (increase(quorate_entity_retries_total[6m])) > 0
+        for: 8m
+        labels: { severity: critical }
+        annotations:
+          summary: "The {{ $labels.quorate_entity_work }} of the entities {{ $labels.quorate_entity_type }} keep failing. `quorate incidents` shows a key and its error."
+      - alert: QuorateEntityMessagesFailed
+        expr: sum by (namespace, quorate_entity_type) (increase(quorate_entity_messages_failed_total[10m])) > 0
+        labels: { severity: warning }
+        annotations:
+          summary: "Messages to the entities {{ $labels.quorate_entity_type }} have failed, and will not be retried. `quorate incidents` shows a key and its error."
       - alert: QuoratePartitionsFailing
         expr: max by (namespace, quorate_partitions_name) (quorate_partitions_failing) > 0
         for: 2m

@@ -1,7 +1,7 @@
 # Prometheus alert rules for Quorate's workers. docs/reference/metrics.md explains them.
 # Adjust the thresholds to your workload.
 # Every process reports the whole backlog of a type, so gauges are aggregated with max, and counters with sum.
-# Load alerts-overdue.yaml too.
+# Load alerts-overdue.yaml too. Its alerts cover the task types of entities, which have quorate_entity_overdue_seconds.
 groups:
   - name: quorate-workers
     rules:
@@ -19,6 +19,7 @@ groups:
         expr: |
           max by (namespace, quorate_task_type) (quorate_task_oldest_runnable_age_seconds) > 300
           unless on (namespace, quorate_task_type) quorate_task_paused == 1
+          unless on (namespace, quorate_task_type) quorate_entity_overdue_seconds
         for: 5m
         labels: { severity: warning }
         annotations:
@@ -28,6 +29,7 @@ groups:
           sum by (namespace, quorate_task_type) (rate(quorate_task_outcomes_total{quorate_task_outcome="failed"}[10m]))
             / sum by (namespace, quorate_task_type) (rate(quorate_task_outcomes_total{quorate_task_outcome=~"done|failed"}[10m]))
             > 0.05
+          unless on (namespace, quorate_task_type) quorate_entity_overdue_seconds
         for: 5m
         labels: { severity: critical }
         annotations:

@@ -1,7 +1,11 @@
 // The tables of metrics, from the client's instruments and from what a member exports.
 import {
+  ALARM_LATENESS,
   CALL_TIME,
   CALLBACK_TIME,
+  ENTITY_CALL_TIME,
+  ENTITY_WAIT,
+  ENTITY_WRITE_CALLS,
   KEY_WAIT,
   LOCK_WAIT,
   OBSERVED,
@@ -23,7 +27,8 @@ const byText = (a, b) => a.localeCompare(b, "en");
 
 function clientTable() {
   const timings = [LOCK_WAIT, CALL_TIME, OWNER_WAIT, KEY_WAIT, CALLBACK_TIME, QUEUE_TIME, RUN_TIME, STEP_TIME];
-  const histograms = timings.map((each) => [each.name, { ...each, type: "histogram", unit: "s" }]);
+  timings.push(ENTITY_CALL_TIME, ENTITY_WAIT, ENTITY_WRITE_CALLS, ALARM_LATENESS);
+  const histograms = timings.map((each) => [each.name, { unit: "s", ...each, type: "histogram" }]);
   const rows = [...Object.entries(OBSERVED), ...histograms]
     .sort(([a], [b]) => byText(a, b))
     .map(([name, { type, unit, description }]) => [

@@ -165,7 +165,8 @@ export class EntityType<State, Methods> {
       handle[method] = async (...args: unknown[]) => {
         refuseInMethod();
         const subject = `${entity}: ${method}()`;
-        const reply = await run(method, args, type.encode(args, subject, "the arguments", MAX_VALUE_BYTES), subject);
+        const encoded = type.encode(args, subject, "the arguments", MAX_VALUE_BYTES);
+        const reply = await type.state.telemetry.call(method, () => run(method, args, encoded, subject));
         if ("thrown" in reply) throw reply.thrown;
         return type.decode(reply.result, subject);
       };

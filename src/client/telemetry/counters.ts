@@ -24,6 +24,18 @@ export interface PartitionCounters {
   readonly repetitions: Record<RepetitionReason, number>;
 }
 
+/** The last part of the name of an entity type's task type. */
+export type EntityWork = "alarms" | "sends";
+
+export interface EntityCounters {
+  /** The name under which the type is reported. */
+  readonly name: string;
+  conflicts: number;
+  failedMessages: number;
+  readonly retries: Record<EntityWork, number>;
+}
+
+const countersByEntity = new Map<string, EntityCounters>();
 const countersByPartitions = new Map<string, PartitionCounters>();
 const countersByType = new Map<string, TaskCounters>();
 const lostByBackend = new Map<string, number>();
@@ -49,6 +61,34 @@ export function partitionCounters(partitions: string): PartitionCounters {
   };
   countersByPartitions.set(name, counters);
   return counters;
+}
+
+export function entityCounters(type: string): EntityCounters {
+  const name = countersByEntity.has(type) || countersByEntity.size < MAX_NAMES ? type : OTHER;
+  const counters = countersByEntity.get(name) ?? {
+    name,
+    conflicts: 0,
+    failedMessages: 0,
+    retries: { alarms: 0, sends: 0 },
+  };
+  countersByEntity.set(name, counters);
+  return counters;
+}
+
+/** Adds the waits of entities' task types, whose label lets the alerts on tasks leave those types out. */
+export function* readEntities(gauges: readonly Sample[]): Generator<Sample> {
+  const ages = gauges.filter(([metric]) => metric === "quorate.task.oldest_runnable.age");
+  for (const { name, conflicts, failedMessages, retries } of countersByEntity.values()) {
+    const type = { "quorate.entity.type": name };
+    yield ["quorate.entity.conflicts", type, conflicts];
+    yield ["quorate.entity.messages.failed", type, failedMessages];
+    for (const [work, count] of Object.entries(retries)) {
+      const attributes = { ...type, "quorate.entity.work": work };
+      yield ["quorate.entity.retries", attributes, count];
+      const age = ages.find(([, task]) => task["quorate.task.type"] === `${name}/${work}`);
+      if (age !== undefined) yield ["quorate.entity.overdue", { ...attributes, ...age[1] }, age[2]];
+    }
+  }
 }
 
 export function addLostSessions(backend: string, count: number): void {

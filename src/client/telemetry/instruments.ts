@@ -5,17 +5,18 @@ export type Attributes = Readonly<Record<string, string>>;
 /** One value of a metric that is read during a collection. */
 export type Sample = readonly [name: keyof typeof OBSERVED, attributes: Attributes, value: number];
 
-/** The most task types, queues, schedules, sets of partitions or lock names that get their own series. */
+/** The most task types, queues, schedules, entity types, sets of partitions or lock names that get their own series. */
 export const MAX_NAMES = 100;
 
 const BUCKETS: readonly number[] = [0.001, 0.005, 0.01, 0.025, 0.05, 0.1, 0.25, 0.5, 1, 2.5, 5, 10, 30, 60, 300];
 const TASK_BUCKETS = [...BUCKETS, 900, 3_600];
 
-/** A histogram of seconds. */
+/** A histogram of seconds, unless it has a `unit`. */
 export interface Timing {
   readonly name: string;
   readonly description: string;
   readonly buckets: readonly number[];
+  readonly unit?: string;
 }
 
 export const LOCK_WAIT: Timing = {
@@ -42,6 +43,27 @@ export const CALLBACK_TIME: Timing = {
   name: "quorate.partitions.run.duration",
   description: "Time of a key's callback",
   buckets: BUCKETS,
+};
+export const ENTITY_CALL_TIME: Timing = {
+  name: "quorate.entity.call.duration",
+  description: "Time of a call of an entity's method",
+  buckets: BUCKETS,
+};
+export const ENTITY_WAIT: Timing = {
+  name: "quorate.entity.wait.duration",
+  description: "Time of a call in its key's queue, or of a pause of a key's calls",
+  buckets: BUCKETS,
+};
+export const ENTITY_WRITE_CALLS: Timing = {
+  name: "quorate.entity.write.calls",
+  description: "Calls, messages and wake-ups that shared one write",
+  buckets: [1, 2, 4, 8, 16, 32, 64, 128, 256],
+  unit: "{call}",
+};
+export const ALARM_LATENESS: Timing = {
+  name: "quorate.entity.alarm.lateness",
+  description: "Time from becoming due until an alarm ran",
+  buckets: TASK_BUCKETS,
 };
 export const QUEUE_TIME: Timing = {
   name: "quorate.task.queue.duration",
@@ -71,6 +93,10 @@ export const OBSERVED = {
   "quorate.schedule.overdue": { type: "gauge", unit: "s", description: "Wait of a due run for a scheduler" },
   "quorate.schedule.last_missed.age": { type: "gauge", unit: "s", description: "Time since a run was dropped" },
   "quorate.schedule.unreadable": { type: "gauge", unit: "", description: "1 if not all schedules could be read" },
+  "quorate.entity.conflicts": { type: "counter", unit: "{write}", description: "Writes that another client overtook" },
+  "quorate.entity.messages.failed": { type: "counter", unit: "{message}", description: "Messages whose method threw" },
+  "quorate.entity.overdue": { type: "gauge", unit: "s", description: "Wait of an alarm or message for a worker" },
+  "quorate.entity.retries": { type: "counter", unit: "{attempt}", description: "Failed runs that will be repeated" },
   "quorate.partitions.call.repetitions": {
     type: "counter",
     unit: "{attempt}",

@@ -1,7 +1,7 @@
 /** Sends metrics to the application's OpenTelemetry provider, and to `quorate/monitoring` if that is in use. */
 import type { Meter, MeterProvider } from "@opentelemetry/api";
 import type { Destination } from "./attributes.ts";
-import { addLostSessions, readCounters } from "./counters.ts";
+import { addLostSessions, readCounters, readEntities } from "./counters.ts";
 import { type Attributes, OBSERVED, type Sample, type Timing } from "./instruments.ts";
 import { readPartitionLoads, readPartitions, rememberPartitionsName } from "./partition-metrics.ts";
 import { type Client, type Countable, readDepths, rememberQueue } from "./queue-depth.ts";
@@ -44,7 +44,8 @@ export class TimingSeries {
     this.#attributes = attributes;
   }
 
-  record(ms: number): void {
+  /** @param value in milliseconds, unless the histogram has a unit */
+  record(value: number): void {
     const provider = registry().metrics;
     if (provider !== this.#provider || monitorSink !== this.#monitorSink) {
       this.#provider = provider;
@@ -52,8 +53,9 @@ export class TimingSeries {
       const sinks = [connection()?.sink, monitorSink];
       this.#recorders = sinks.map((sink) => guarded(() => sink?.(this.#timing, this.#attributes)));
     }
+    const scaled = this.#timing.unit === undefined ? value / 1_000 : value;
     // The start may come from another machine's clock, or be missing from a message that another program stored.
-    for (const record of this.#recorders) record?.(ms > 0 ? ms / 1_000 : 0);
+    for (const record of this.#recorders) record?.(scaled > 0 ? scaled : 0);
   }
 }
 
@@ -83,7 +85,7 @@ export function countLostSessions(backend: string, count: number): void {
 /** Reads all gauges and counters. */
 export async function collect(clients: readonly Client[], warn: (message: string) => void): Promise<Sample[]> {
   const gauges = await Promise.all([readDepths, readSchedules, readPartitions].map((read) => read(clients, warn)));
-  return [...gauges.flat(), ...readPartitionLoads(clients), ...readCounters()];
+  return [...gauges.flat(), ...readPartitionLoads(clients), ...readCounters(), ...readEntities(gauges.flat())];
 }
 
 function forgetClosed(clients: Set<Client>): Set<Client> {
@@ -120,10 +122,10 @@ function connect(meter: Meter): Connection {
     [...observables.values()],
   );
   const histograms = new Map<string, ReturnType<Meter["createHistogram"]>>();
-  const sink: TimingSink = ({ name, description, buckets }, attributes) => {
+  const sink: TimingSink = ({ name, description, buckets, unit = "s" }, attributes) => {
     const histogram =
       histograms.get(name) ??
-      meter.createHistogram(name, { description, unit: "s", advice: { explicitBucketBoundaries: [...buckets] } });
+      meter.createHistogram(name, { description, unit, advice: { explicitBucketBoundaries: [...buckets] } });
     histograms.set(name, histogram);
     return (seconds) => guarded(() => histogram.record(seconds, attributes));
   };

@@ -87,6 +87,7 @@ export class EntityWorker implements AsyncDisposable {
     const request = { kind: "message", method, args: encoded, id } as const;
     const reply = await this.#run(key, request, task);
     if (reply === null || !("thrown" in reply)) return;
+    type.state.telemetry.counters.failedMessages += 1;
     const subject = describeRequest(describeEntity(type.name, key), request);
     throw new NonRetryableError(`${subject} failed with ${describeThrown(reply.thrown)}`, { cause: reply.thrown });
   }
@@ -100,6 +101,7 @@ export class EntityWorker implements AsyncDisposable {
       return await this.#executor.run(type, key, request, ctx);
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return null;
+      if (!signal.aborted) type.state.telemetry.counters.retries[request.kind === "wake" ? "alarms" : "sends"] += 1;
       if (!signal.aborted && (attempt >= WARN_AT_ATTEMPT || hasCode(error, "ALARM_FAILED"))) {
         const subject = `entities ${JSON.stringify(type.name)}: ${request.kind === "wake" ? "an alarm" : "a message"} is retried`;
         // An error may quote the state.

@@ -13,7 +13,7 @@ import { type Applied, applyAlarm, applyMethod, type Position, type Thrown } fro
 import { alarmFailed, describeEntity, describeThrown, mismatch, withSubject } from "../core/errors.ts";
 import { removeFields, without } from "../core/fields.ts";
 import { MAX_EFFECT_BYTES, MAX_EFFECTS } from "../core/limits.ts";
-import { type EntityRecord, MAX_SKEW_MS, timeOf } from "../core/record.ts";
+import { type EntityRecord, MAX_SKEW_MS, NONE, timeOf } from "../core/record.ts";
 import type { EntityTypeContext } from "../type-context.ts";
 import { type Call, type CallId, callIdOf, describeRequest, type Outcome } from "./call.ts";
 import { wakeEffect } from "./effects.ts";
@@ -39,6 +39,8 @@ export class Draft {
   repeatedAlarms = 0;
   /** The first alarm, if a call has run it because no worker had. */
   unattended: Written["unattended"];
+  /** How late each alarm has run, in milliseconds. */
+  lateness: readonly number[] = NONE;
   readonly #type: EntityTypeContext;
   readonly #key: string;
   readonly #stored: EntityRecord | null;
@@ -167,6 +169,8 @@ export class Draft {
       const dueAt = Math.max(alarm.at, this.#runs === 1 ? record.now : this.#now);
       this.unattended = { name: alarm.name, lateMs: this.#now - dueAt };
     }
+    const setAt = this.#stored?.alarms.includes(alarm) ? this.#stored.now : this.#now;
+    this.lateness = [...this.lateness, this.#now - Math.max(alarm.at, setAt)];
     this.#alarms += 1;
     if (alarm.at <= this.#lastAlarmAt) this.repeatedAlarms += 1;
     this.#lastAlarmAt = alarm.at;

@@ -54,6 +54,7 @@ export class Executor {
       resolve,
       reject: fail,
       isSent: false,
+      queuedAt: type.state.telemetry.queuedAt(),
     };
     ctx.onEnd((reason) => reject(call.isSent ? outcomeUnknown(ctx.what, reason) : reason));
     queue.push(call);
@@ -63,6 +64,7 @@ export class Executor {
   async #drain(key: string, stateKey: ByteString, queue: WaitingCall[]): Promise<void> {
     for (let [first] = queue; first !== undefined; [first] = queue) {
       const calls = queue.splice(0, turnLength(queue, first));
+      first.type.state.telemetry.noteTurn(calls);
       queue.unshift(...(await new Turn(first.type, key, calls, this.memory).run()));
       // Callers that have just got their replies can join the next turn.
       await this.#endOfIteration();

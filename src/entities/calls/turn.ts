@@ -18,6 +18,7 @@ import { hasCode, type OperationContext } from "../../client/context/operation-c
 import { rangeAt } from "../../client/kv/requests.ts";
 import { DEFAULT_ATTEMPTS, locked, retryBackoff } from "../../client/kv/unlocked-write.ts";
 import type { WriteResult } from "../../client/session/txn-batcher.ts";
+import type { ObservedCall, WaitReason } from "../../client/telemetry/entity-calls.ts";
 import { assert } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
@@ -43,7 +44,7 @@ const CLAIM_AFTER_CONFLICTS = 2;
 const MIN_PAUSE_AFTER_ERROR_MS = 20;
 const WARN_AFTER_MS = 30_000;
 
-export interface WaitingCall extends Call {
+export interface WaitingCall extends Call, ObservedCall {
   readonly ctx: OperationContext;
   readonly resolve: (reply: Reply) => void;
   readonly reject: (error: unknown) => void;
@@ -142,7 +143,7 @@ export class Turn implements Caller {
     }
     if (snapshot.lock !== undefined) return await this.#waitForLock(snapshot);
     const pauseMs = this.#claim.pauseFor(snapshot.claim);
-    if (pauseMs > 0) return await this.#readAgainAfter(pauseMs);
+    if (pauseMs > 0) return await this.#readAgainAfter(pauseMs, "claim");
     if (this.#marks !== undefined) this.#type.checkMarks(this.#marks);
     let value: ByteString | null | undefined = isDoubted ? snapshot.record?.value : undefined;
     if (draft.isChanged) value = await draft.finish();
@@ -186,6 +187,7 @@ export class Turn implements Caller {
     }
     if (written.succeeded) {
       this.#claim.forget();
+      this.#type.state.telemetry.noteWrite(Math.max(1, sent.length), draft.lateness);
       this.#type.services.overdue.afterWrite(this.#type.name, draft);
       if (value === undefined) return this.#reply(snapshot.record, draft, outcomes);
       this.#memory.doubted.delete(stateKey);
@@ -218,6 +220,7 @@ export class Turn implements Caller {
 
   #afterConflict({ responses, revision }: WriteResult, readCount: number, hasClaimed: boolean): void {
     this.#conflicts += 1;
+    this.#type.state.telemetry.noteConflict(this.#calls);
     this.#snapshot = undefined;
     this.#warnIfContended();
     if (responses === null) return;
@@ -233,14 +236,14 @@ export class Turn implements Caller {
 
   async #waitForLock({ lock }: Snapshot): Promise<readonly WaitingCall[] | null> {
     assert(lock !== undefined, "a call waits for no lock");
-    if (++this.#blocks < DEFAULT_ATTEMPTS) return await this.#readAgainAfter(this.#nextBackoffMs());
+    if (++this.#blocks < DEFAULT_ATTEMPTS) return await this.#readAgainAfter(this.#nextBackoffMs(), "transaction");
     this.#reject(this.#calls, locked(lock, { isDenied: false }));
     return [];
   }
 
   async #recover(error: unknown): Promise<readonly WaitingCall[] | null> {
     if (isTransient(this.#type.state, error))
-      return await this.#readAgainAfter(MIN_PAUSE_AFTER_ERROR_MS + this.#nextBackoffMs());
+      return await this.#readAgainAfter(MIN_PAUSE_AFTER_ERROR_MS + this.#nextBackoffMs(), "store");
     // An error that follows from the cache must be confirmed like any other reply.
     if (error instanceof WithdrawnError || (!this.#isFresh && this.#snapshot !== undefined)) {
       this.#snapshot = undefined;
@@ -275,7 +278,8 @@ export class Turn implements Caller {
     return (this.#backoff ??= retryBackoff(this.#type.store)).next();
   }
 
-  #readAgainAfter(ms: number): Promise<null> {
+  #readAgainAfter(ms: number, reason: WaitReason): Promise<null> {
+    this.#type.state.telemetry.notePause(this.#calls, reason, ms);
     this.#snapshot = undefined;
     this.#warnIfContended();
     return new Promise((resolve) => this.#type.store.clock.after(ms, () => resolve(null), true));

@@ -6,6 +6,7 @@ import type { SessionSource } from "../../client/session/session.ts";
 import { SharedTable } from "../../client/session/shared-state.ts";
 import { TtlLeases } from "../../client/session/ttl-leases.ts";
 import { sharedBatcher, type TxnBatcher } from "../../client/session/txn-batcher.ts";
+import { EntityTelemetry } from "../../client/telemetry/entity-calls.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import { StoredSettings } from "../../work/queue/store/stored-settings.ts";
 import { EntityKeys } from "./keys.ts";
@@ -21,6 +22,7 @@ export class EntityTypeState {
   readonly writers: SessionSource;
   readonly keys: EntityKeys;
   readonly reads: SharedReads;
+  readonly telemetry: EntityTelemetry;
   /** The mark and the secrets of an encrypted type. */
   readonly settings: StoredSettings;
   /** Orders the messages that its entities send. */
@@ -37,6 +39,7 @@ export class EntityTypeState {
     this.keys = new EntityKeys(name);
     this.stamps = new OrderedIds(this.store);
     this.reads = new SharedReads(this.store, this.keys);
+    this.telemetry = new EntityTelemetry(this.store.clock, name);
     this.settings = new StoredSettings(this.store, { prefix: this.keys.prefix, format: this.keys.format });
   }
 

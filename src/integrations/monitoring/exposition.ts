@@ -7,8 +7,9 @@ import { type Histogram, type Labels, Metrics } from "../../shared/metrics/metri
 export const timings: Metrics = new Metrics();
 const families = new Map<string, (labels: Labels) => Histogram>();
 
-export const timingSink: TimingSink = ({ name, description, buckets }, attributes) => {
-  const family = families.get(name) ?? timings.histograms(prometheusName(name, "histogram", "s"), description, buckets);
+export const timingSink: TimingSink = ({ name, description, buckets, unit = "s" }, attributes) => {
+  const family =
+    families.get(name) ?? timings.histograms(prometheusName(name, "histogram", unit), description, buckets);
   families.set(name, family);
   const histogram = family(labelsOf(attributes));
   return (seconds) => histogram.observe(seconds);
