@@ -58,6 +58,18 @@ test("the index links to every page, and every primitive appears in the manual",
   assert.deepEqual(missing, [], "these recipes do not appear in the manual");
 });
 
+test("the index of the examples links to every program, or to the folder that has it", () => {
+  const index = read("examples/README.md");
+  const entries = globSync(["*", "{frameworks,recipes,workflows}/*"], { cwd: join(root, "examples") })
+    .map((path) => path.replaceAll("\\", "/"))
+    .filter((path) => path !== "README.md" && !path.endsWith(".d.ts"));
+  assert.ok(entries.length > 50, `only ${entries.length} examples were found`);
+  assert.deepEqual(
+    entries.filter((path) => !index.includes(`](${path})`) && !index.includes(`](${path}/`)),
+    [],
+  );
+});
+
 test("each ratio in the README is the quotient of its row, whose figures are on the performance page", () => {
   const measured = rowsOf(read("docs/reference/performance.md")).map((row) => row.flatMap((cell) => cell.split(", ")));
   const [, speed] = /^## Speed$(.*?)^## /ms.exec(read("README.md"));
