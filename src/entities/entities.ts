@@ -31,6 +31,7 @@ import { period } from "../shared/arguments/times.ts";
 import { follower } from "../work/tasks/store/options/when-ended.ts";
 import type { Tasks } from "../work/tasks/tasks.ts";
 import { OverdueCheck } from "./background/overdue-check.ts";
+import type { CallObserver } from "./calls/call.ts";
 import { Executor } from "./calls/executor.ts";
 import { EntityType } from "./entity-type.ts";
 import { EntityTypeState } from "./store/type-state.ts";
@@ -115,6 +116,11 @@ export class Entities {
     if (unknown !== undefined) throw badValue(unknown, CALL, "a name in createdBy", "give the name of a method");
     const state = this.#states.get(name, () => new EntityTypeState(this.#writers, name));
     return new EntityType(new EntityTypeContext(state, this.#services, checked), this.#executor);
+  }
+
+  /** @internal For `checkWorkflow`. */
+  observe(observer: CallObserver): void {
+    this.#services.observer = observer;
   }
 
   /** @internal */

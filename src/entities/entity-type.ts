@@ -5,7 +5,7 @@ import { OperationContext, tryOnceIfZeroTimeout } from "../client/context/operat
 import { identifier } from "../client/kv/names.ts";
 import type { Staging, TransactionAttempt, TransactionKeys } from "../client/kv/staging.ts";
 import { clusterContext } from "../client/session/cluster-context.ts";
-import { checkOptions, MISPLACED, type Spec } from "../shared/arguments/check.ts";
+import { checkOptions, invalidArgument, MISPLACED, type Spec } from "../shared/arguments/check.ts";
 import { refuseInMethod } from "../shared/arguments/method-guard.ts";
 import * as is from "../shared/arguments/rules.ts";
 import { repeatedWorkOf } from "../work/tasks/store/repeated-work.ts";
@@ -17,10 +17,11 @@ import { TYPE_CONTEXT } from "./calls/effects.ts";
 import type { Executor } from "./calls/executor.ts";
 import { runInTransaction } from "./calls/in-transaction.ts";
 import { stateOf } from "./core/apply.ts";
-import { describeEntity } from "./core/errors.ts";
+import { describeEntity, mismatch } from "./core/errors.ts";
 import { MAX_VALUE_BYTES } from "./core/limits.ts";
 import { eraseEntity } from "./store/erase.ts";
-import { readRecord } from "./store/read.ts";
+import { readPatiently, readRecord } from "./store/read.ts";
+import { reencryptAll } from "./store/reencrypt.ts";
 import { listRecords, watchRecord } from "./store/scan.ts";
 import type { EntityTypeContext } from "./type-context.ts";
 import type { EntityCallOptions, EntityHandle } from "./types.ts";
@@ -135,6 +136,29 @@ export class EntityType<State, Methods> {
     this.#executor.memory.cache.take(this.#type.state.keys.state(key));
   }
 
+  /**
+   * Stores all states and call results as the codec now writes them: with its first key or, with `decryptOnly`, as plain text.
+   * It runs no method or alarm, and is safe to repeat, and to run beside calls. Returns how many values it has converted.
+   * @throws QuorateError `INVALID_ARGUMENT` without `encrypted()`; `MISMATCH` if the first key may be mistyped; an error that
+   * names the entity if a value cannot be decrypted
+   */
+  async reencrypt(options?: CallOptions): Promise<number> {
+    const checked = checkOptions("entities.reencrypt", options, is.CALL);
+    const { state, codec, store } = this.#type;
+    const label = `entities ${JSON.stringify(this.name)}: reencrypt()`;
+    const { encryption } = codec;
+    if (encryption === undefined) throw invalidArgument(`${label}: give the definition an encrypted() codec`);
+    using ctx = new OperationContext(store.clock, { ...checked, label });
+    this.#type.checkMarks(await readPatiently(state, [], ctx));
+    await ctx.race(Promise.resolve(this.#type.beforeWrite()));
+    await state.settings.read(ctx.callOptions());
+    if (!encryption.decryptOnly && state.settings.secrets.hasRival(encryption)) {
+      const remedy = "correct this client's, or list both under that ID with the correct one first";
+      throw mismatch(label, `the ID of the first key has another secret in the store: ${remedy}`);
+    }
+    return await reencryptAll(state, codec, ctx);
+  }
+
   /** Runs this type's alarms, and the messages that are sent to it. Call it in any number of processes, and at least one. */
   start(options?: EntityWorkerOptions): EntityWorker {
     refuseInMethod();
@@ -152,12 +176,13 @@ export class EntityType<State, Methods> {
     return {
       get: (key, options?: object) => {
         checkOptions("tx.on(entities).get", options, GET_IN_TRANSACTION);
-        return this.#handle(key, (method, _, args) => runInTransaction(joined, key, { kind: "method", method, args }));
+        const run: Run = (method, _, args) => runInTransaction(joined, key, { kind: "method", method, args });
+        return this.#handle(key, run, attempt);
       },
     };
   }
 
-  #handle(key: string, run: Run): EntityHandle<Methods> {
+  #handle(key: string, run: Run, attempt?: TransactionAttempt): EntityHandle<Methods> {
     const type = this.#type;
     const entity = describeEntity(this.name, identifier(key, "entities.get", "key"));
     const handle: Record<string, unknown> = {};
@@ -166,8 +191,10 @@ export class EntityType<State, Methods> {
         refuseInMethod();
         const subject = `${entity}: ${method}()`;
         const encoded = type.encode(args, subject, "the arguments", MAX_VALUE_BYTES);
+        const observe = type.services.observer?.(type, subject, attempt);
         const reply = await type.state.telemetry.call(method, () => run(method, args, encoded, subject));
         if ("thrown" in reply) throw reply.thrown;
+        if (reply.run !== undefined) observe?.(reply.run);
         return type.decode(reply.result, subject);
       };
     }

@@ -9,6 +9,7 @@ import { checkFormat, checkPlaintext } from "../work/queue/store/format-version.
 import type { Tasks, TaskType } from "../work/tasks/tasks.ts";
 import type { OverdueCheck } from "./background/overdue-check.ts";
 import { messageTasks, type WakeInput, wakeTasks } from "./background/task-types.ts";
+import type { CallObserver } from "./calls/call.ts";
 import { recipientOf, taskEffect } from "./calls/effects.ts";
 import type { Effect } from "./calls/staged-effects.ts";
 import type { Behaviour, Methods, Recipient } from "./core/behaviour.ts";
@@ -29,6 +30,7 @@ export interface Definition extends EntityOptions {
 export interface EntityServices {
   readonly tasks: Tasks;
   readonly overdue: OverdueCheck;
+  observer?: CallObserver;
 }
 
 export class EntityTypeContext implements Behaviour<Effect> {
@@ -64,7 +66,7 @@ export class EntityTypeContext implements Behaviour<Effect> {
   }
 
   get wakes(): TaskType<WakeInput, void> {
-    return (this.#wakes ??= wakeTasks(this.services.tasks, this.name, this.definition));
+    return (this.#wakes ??= wakeTasks(this.services.tasks, this.name));
   }
 
   get messages(): TaskType<EntityMessage, void> {

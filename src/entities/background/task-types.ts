@@ -30,8 +30,9 @@ export function messageTypeOf(name: string): string {
   return `${name}/sends`;
 }
 
-export function wakeTasks(tasks: Tasks, name: string, { codec }: Settings): TaskType<WakeInput, void> {
-  return tasks.type<WakeInput, void>(wakeTypeOf(name), { ...COMMON, ...(codec && { codec }) });
+/** It has no codec, because a wake-up can wait for years, and would keep its encryption key in use. Its input has no secret. */
+export function wakeTasks(tasks: Tasks, name: string): TaskType<WakeInput, void> {
+  return tasks.type<WakeInput, void>(wakeTypeOf(name), COMMON);
 }
 
 /** The key of a task names its sender and its recipient. */

@@ -4,7 +4,7 @@ import { messageOf } from "../../client/context/error-message.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { snooze } from "../../client/context/snooze.ts";
 import type { Scheduled } from "../../environment.ts";
-import { assert } from "../../errors.ts";
+import { assert, GrpcStatus, QuorateError } from "../../errors.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { NonRetryableError } from "../../work/handlers/non-retryable.ts";
@@ -52,6 +52,7 @@ export class EntityWorker implements AsyncDisposable {
       type.wakes.work((wake, task) => this.#wake(wake, task), options),
     ];
     void type.state.settings.updateMark(type.codec.encryption);
+    void type.state.settings.secrets.beforeUse(type.codec.encryption, type.state.writers);
     this.#sweepLater(messages.name);
     this.ended = Promise.all(this.#workers.map(({ ended }) => ended)).then(() => undefined);
     void this.ended.catch(() => undefined).then(() => this.#sweepTimer?.cancel());
@@ -102,13 +103,16 @@ export class EntityWorker implements AsyncDisposable {
     } catch (error) {
       if (hasCode(error, "NOT_FOUND")) return null;
       if (!signal.aborted) type.state.telemetry.counters.retries[request.kind === "wake" ? "alarms" : "sends"] += 1;
+      const isEncrypted = type.codec.encryption !== undefined;
+      // An error may quote the state, and a wake-up's task is not encrypted.
+      const isHidden = isEncrypted && request.kind === "wake" && hasCode(error, "ALARM_FAILED");
+      const hidden = isHidden ? hiddenFailure(label) : undefined;
       if (!signal.aborted && (attempt >= WARN_AT_ATTEMPT || hasCode(error, "ALARM_FAILED"))) {
         const subject = `entities ${JSON.stringify(type.name)}: ${request.kind === "wake" ? "an alarm" : "a message"} is retried`;
-        // An error may quote the state.
-        const reason = type.codec.encryption === undefined ? messageOf(error) : `see the errors of the task ${id}`;
+        const reason = hidden?.message ?? (isEncrypted ? `see the errors of the task ${id}` : messageOf(error));
         logOf(type.store.clock).warnOnce(`${subject}: ${reason}`, "QUORATE_ENTITY_RETRYING", subject, { taskId: id });
       }
-      throw error;
+      throw hidden ?? error;
     }
   }
 
@@ -119,4 +123,9 @@ export class EntityWorker implements AsyncDisposable {
       this.#sweepLater(taskType);
     });
   }
+}
+
+function hiddenFailure(subject: string): QuorateError {
+  const message = `${subject}: an alarm has failed, and its error is encrypted: call a method of the entity to see it`;
+  return new QuorateError("ALARM_FAILED", GrpcStatus.failedPrecondition, message);
 }

@@ -92,7 +92,8 @@ export class Draft {
       if (!("method" in request)) return { result: "" };
       if (this.#isFull) return null;
       const invocation = { name: request.method, args: request.args, needsResult: request.kind === "method" };
-      const applied = applyMethod(type, this.#beginRun(), invocation);
+      const position = this.#beginRun();
+      const applied = applyMethod(type, position, invocation);
       if ("thrown" in applied) return applied;
       const subject = describeRequest(this.subject, request);
       const staged = this.#needsChecks(type, applied) ? await this.#check(call, applied, subject) : [];
@@ -100,7 +101,7 @@ export class Draft {
       const value = id && (id.hash === null ? "" : type.codec.encrypt(`${id.hash}\n${applied.result}`));
       if (!this.#accept(applied, staged, value?.length ?? 0)) return null;
       if (id !== undefined) this.receipts.set(id.key, { id, value: value ?? "" });
-      return { result: applied.result };
+      return { result: applied.result, run: { position, invocation, applied } };
     } catch (error) {
       return { error };
     }
@@ -134,7 +135,7 @@ export class Draft {
       throw mismatch(subject, `its callId belongs to a call with another method or other arguments: ${remedy}`);
     }
     if (id.isRenewed && !this.receipts.has(id.key) && this.#writtenBytes < MAX_WRITTEN_BYTES) {
-      this.receipts.set(id.key, { id, value: receipt });
+      this.receipts.set(id.key, { id, value: type.codec.encrypt(text) });
       this.#writtenBytes += receipt.length;
     }
     return { result: text.slice(id.hash.length + 1) };

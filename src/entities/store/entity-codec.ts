@@ -11,6 +11,7 @@ import { ClassRegistry } from "../../shared/arguments/classes.ts";
 import { describe } from "../../shared/arguments/describe.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
+import { fingerprintOf } from "../../work/encryption/secrets/headers.ts";
 import { TaskCipher } from "../../work/tasks/store/task-cipher.ts";
 import { TaskCodec } from "../../work/tasks/store/task-codec.ts";
 import { decodeRecord, type EntityRecord, encodeRecord } from "../core/record.ts";
@@ -77,6 +78,11 @@ export class EntityCodec {
     const given = args.slice(0, args.findLastIndex((each) => each !== undefined) + 1);
     const sorted = this.#plain.storeInput(withSortedFields(given), subject, "the arguments", true);
     return digestOf(`${method}\n${storedText(sorted)}`);
+  }
+
+  /** Whether a stored value has the key, or the lack of one, that `encrypt` would give it. */
+  isCurrent(stored: ByteString): boolean {
+    return fingerprintOf(stored) === this.#cipher.writer?.fingerprints[0];
   }
 
   encrypt(text: string): ByteString {

@@ -12,6 +12,7 @@ export function digestOf(text: string): ByteString {
 export class EntityKeys {
   readonly prefix: ByteString;
   readonly states: ByteString;
+  readonly calls: ByteString;
   /** The call IDs of tasks. They have no lease. */
   readonly taskCalls: ByteString;
   /** Reserved. If it exists, the type is spread over several stores, and an absent record may be in another. */
@@ -25,6 +26,7 @@ export class EntityKeys {
   constructor(name: string) {
     this.prefix = namePrefix("entity", name);
     this.states = `${this.prefix}state/`;
+    this.calls = `${this.prefix}call/`;
     this.taskCalls = `${this.prefix}task-call/`;
     this.layout = `${this.prefix}layout`;
     this.format = `${this.prefix}format`;
@@ -39,12 +41,17 @@ export class EntityKeys {
     return textOfPart(stateKey.slice(this.states.length));
   }
 
+  /** Returns the key of the entity to which a record or a call ID belongs. */
+  entityOf(storeKey: ByteString): string {
+    return textOfPart(storeKey.slice(this.prefix.length).split("/")[1] ?? "");
+  }
+
   claim(key: string): ByteString {
     return `${this.prefix}claim/${encodeURIComponent(key)}`;
   }
 
   callsOf(key: string): ByteString {
-    return `${this.prefix}call/${encodeURIComponent(key)}/`;
+    return `${this.calls}${encodeURIComponent(key)}/`;
   }
 
   call(key: string, callId: string): ByteString {

@@ -1,4 +1,4 @@
-/** Collects what one scan of the store shows of the encryption of each task type, queue and topic. */
+/** Collects what one scan of the store shows of the encryption of each task type, queue, topic and entity type. */
 
 import { decodeJson } from "../../client/kv/codec.ts";
 import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
@@ -10,13 +10,14 @@ import { ENCRYPTED_FORMAT } from "../../work/queue/store/format-version.ts";
 import { nameOf, PREFIX as SCHEDULES, tryDecodeSchedule } from "../../work/schedules/stored-schedule.ts";
 import type { TaskReference } from "../../work/tasks/format/task/record.ts";
 import { recipientTypeOf } from "../../work/tasks/format/task/sending-task.ts";
+import { isOfEntityType, isPlainEntityValue } from "./entity-values.ts";
 import { type StoredItem, UsageCounts } from "./key-usage.ts";
 import { PlainValues, plainInput, type ValueCounts } from "./plain-values.ts";
 
-const TYPE_PREFIX = /^(?:task|queue|topic)\/.+?\/\//s;
+const TYPE_PREFIX = /^(?:task|queue|topic|entity)\/.+?\/\//s;
 const FORMAT = /^(?:g\/)?format(?:$|\/)/;
 /** Registrations, claims and the markers of writers. Every release attaches them to the client's session. */
-const OF_SESSION = /^(?:[cou]|worker)\//;
+const OF_SESSION = /^(?:[cou]|worker|writer)\//;
 
 export class TypeInventory implements ValueCounts {
   plain = 0;
@@ -64,7 +65,7 @@ export class Inventory {
   #add(item: StoredItem): void {
     let { location } = item;
     let type: TypeInventory | undefined;
-    if ("row" in item || TYPE_PREFIX.test(item.kv.key)) {
+    if ("row" in item || isOfType(item.kv)) {
       type = this.#typeAt(location);
       try {
         if ("row" in item) this.#addRow(location, item.row);
@@ -109,11 +110,14 @@ export class Inventory {
   #addKey(location: string, kv: KeyValue): void {
     const { value, lease } = kv;
     const [type, path] = [this.#typeAt(location), kv.key.replace(TYPE_PREFIX, "")];
-    if (this.#values?.location !== location) {
-      this.#values?.end();
-      this.#values = new PlainValues(location, this.#typeAt);
+    if (location.startsWith("entity/")) type.plain += Number(isPlainEntityValue(value));
+    else {
+      if (this.#values?.location !== location) {
+        this.#values?.end();
+        this.#values = new PlainValues(location, this.#typeAt);
+      }
+      this.#values.add(path, value);
     }
-    this.#values.add(path, value);
     if (OF_SESSION.test(location.startsWith("topic/") ? path.replace(/^g\/[^/]+\//, "") : path)) {
       const { host, pid } = decodeRegistration(path.startsWith("worker/") ? kv : undefined);
       if (lease !== 0n) type.sessions.set(lease, host ? `${host}:${pid}` : `session ${lease.toString(16)}`);
@@ -132,4 +136,8 @@ export class Inventory {
       for (const each of Array.isArray(stored) ? stored : stored.after) type.dependencies.add(`task/${each.type}`);
     }
   }
+}
+
+function isOfType(kv: KeyValue): boolean {
+  return kv.key.startsWith("entity/") ? isOfEntityType(kv) : TYPE_PREFIX.test(kv.key);
 }

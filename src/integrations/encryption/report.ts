@@ -3,6 +3,7 @@
 import type { CallOptions, Store } from "../../client/connection/store.ts";
 import type { ClientKeys } from "../../work/encryption/secrets/format.ts";
 import { idOf } from "../../work/encryption/secrets/headers.ts";
+import { messagesOf } from "./entity-values.ts";
 import { Inventory, type TypeInventory } from "./inventory.ts";
 import { type KeyUsage, storedItems } from "./key-usage.ts";
 import { REMEDIES, turnedOffRemedy } from "./remedies.ts";
@@ -13,9 +14,9 @@ export interface SecretUsage extends KeyUsage {
   readonly fingerprint: string;
 }
 
-/** The stored values of one task type, queue or topic, including copies and the inputs of schedules. */
+/** The stored values of one task type, queue, topic or entity type, including copies and the inputs of schedules. */
 export interface TypeUsage {
-  /** Such as `task/charge` or `queue/mail`. */
+  /** Such as `task/charge`, `queue/mail` or `entity/wallet`. */
   readonly location: string;
   /** The values that need `allowPlaintext`. Errors and log lines do not. */
   readonly plain: number;
@@ -78,8 +79,8 @@ export async function encryptionReport(
       ...types
         .filter(([, type]) => type.usesEncryption || type.listed.size > 0)
         .flatMap(([location, type]) => [
-          stepOf("require-encryption", location, againstRequiring(location, type, inventory)),
-          stepOf("remove-codec", location, againstRemovingCodec(location, type, inventory)),
+          stepOf("require-encryption", location, withMessages(againstRequiring, location, type, inventory)),
+          stepOf("remove-codec", location, withMessages(againstRemovingCodec, location, type, inventory)),
         ]),
     ],
     warnings: [...sharedIds(fingerprints)],
@@ -109,7 +110,7 @@ function* againstRemovingKey(fingerprint: string, { secrets, types }: Inventory)
     yield* naming(
       `values that ${name === fingerprint ? "need" : "may need"} it (${values})`,
       foundIn,
-      ...foundIn.map(remedyAt),
+      ...foundIn.map((location) => remedyAt(location, types)),
     );
   }
   const writes = ({ stage, fingerprints }: ClientKeys): boolean =>
@@ -125,13 +126,28 @@ function* againstRemovingKey(fingerprint: string, { secrets, types }: Inventory)
   }
 }
 
-function remedyAt(location: string): string {
+/** An entity type's codec is also that of its incoming messages, which are tasks. */
+function* withMessages(
+  against: typeof againstRequiring,
+  location: string,
+  type: TypeInventory,
+  inventory: Inventory,
+): Generator<Obstacle> {
+  yield* against(location, type, inventory);
+  const tasks = messagesOf(location) ?? "";
+  const messages = inventory.types.get(tasks);
+  if (messages === undefined) return;
+  for (const [reason, ...remedies] of against(tasks, messages, inventory)) yield [`${tasks}: ${reason}`, ...remedies];
+}
+
+function remedyAt(location: string, types: Inventory["types"]): string {
+  if (location.startsWith("entity/") && types.has(location)) return REMEDIES.entities;
   if (location.startsWith("schedule/")) return REMEDIES.schedules;
   return /^(?:task|queue|topic)\//.test(location) ? REMEDIES.values : REMEDIES.otherKeys;
 }
 
 function* againstRequiring(location: string, type: TypeInventory, inventory: Inventory): Generator<Obstacle> {
-  if (type.plain > 0) yield [`plain values: ${type.plain}`, REMEDIES.values];
+  if (type.plain > 0) yield [`plain values: ${type.plain}`, remedyAt(location, inventory.types)];
   yield* schedulesOf(type, true);
   yield* naming(
     "clients with decryptOnly",
@@ -142,7 +158,7 @@ function* againstRequiring(location: string, type: TypeInventory, inventory: Inv
 }
 
 function* againstRemovingCodec(location: string, type: TypeInventory, inventory: Inventory): Generator<Obstacle> {
-  if (type.encrypted > 0) yield [`encrypted values: ${type.encrypted}`, REMEDIES.values];
+  if (type.encrypted > 0) yield [`encrypted values: ${type.encrypted}`, remedyAt(location, inventory.types)];
   yield* schedulesOf(type, false);
   if (type.isMarked) yield ["the store refuses plain text until a client has decryptOnly", REMEDIES.decrypt];
   yield* naming(

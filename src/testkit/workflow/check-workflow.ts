@@ -9,6 +9,7 @@ import { hooksOption } from "../../work/tasks/run/hooks.ts";
 import { testCluster } from "../test-cluster.ts";
 import { VirtualDate } from "../virtual-date.ts";
 import { checkDeploys } from "./deploys.ts";
+import { ENTITY_REMEDY } from "./entity-calls.ts";
 import { findLostState } from "./lost-state.ts";
 import { unreliableSteps } from "./pins.ts";
 import { type Plan, Trace } from "./trace.ts";
@@ -110,6 +111,9 @@ export async function checkWorkflow<In, Out, Messages extends TaskMessages = Tas
       );
       continue;
     }
+    const changedTwice = other.trace.entityCalls.repeated;
+    if (changedTwice !== undefined && strict) throw differs(`with a crash ${crash}`, changedTwice, ENTITY_REMEDY);
+    if (changedTwice !== undefined && !notes.includes(changedTwice)) notes.push(changedTwice);
     const difference = differenceOf(first, other);
     if (difference === null && crash !== null) crashed.push(other);
     if (difference === null) continue;

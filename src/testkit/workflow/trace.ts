@@ -8,9 +8,11 @@ import { StepPromise } from "../../work/tasks/run/guesses/step-promise.ts";
 import { WRAPPED } from "../../work/tasks/run/steps/cleanup-pairs.ts";
 import type { RunningStep, TaskGroup, TaskRequest } from "../../work/tasks/run/workflow-context.ts";
 import type { TaskContext } from "../../work/tasks/store/task-context.ts";
+import { EntityCalls } from "./entity-calls.ts";
 import { Observations } from "./observations.ts";
 import { type Execution, type Pins, pinnedOutcome, type Unreliability } from "./pins.ts";
 import { type HandlerRun, type ReplayMode, Replays } from "./replays.ts";
+import { numbered, type Scope, type TracedWorker, withNumber } from "./scopes.ts";
 import type { RepeatedEffect } from "./types.ts";
 import { shorten, show, snapshot } from "./values.ts";
 
@@ -35,13 +37,6 @@ const OUTPUT_METHODS = new Set(["effect", "publish", "append", "request.reply", 
 
 type StepFunction = (step: RunningStep) => unknown;
 
-export interface TracedWorker {
-  readonly isDead: boolean;
-  /** Whether it runs the version in the option `deploy`. */
-  readonly isNext: boolean;
-  kill(): void;
-}
-
 export interface Plan {
   readonly crash: string | null;
   /** What the steps gave in the first run. It replaces what they give now, so that random results take the same path. */
@@ -62,15 +57,6 @@ export interface Plan {
   readonly patches?: ReadonlyMap<string, boolean>;
 }
 
-/** One call of a handler or of a step's function. */
-interface Scope {
-  readonly label: string;
-  readonly kind: "inside" | "outside";
-  readonly counts: Map<string, number>;
-  /** The idempotency key of a step. */
-  readonly key?: string;
-}
-
 export class Trace implements Disposable {
   readonly steps: Set<string> = new Set();
   readonly points: Set<string> = new Set();
@@ -79,6 +65,7 @@ export class Trace implements Disposable {
   readonly patches: Map<string, boolean> = new Map();
   readonly observed: Observations = new Observations();
   readonly replays: Replays;
+  readonly entityCalls: EntityCalls = new EntityCalls(() => this.#scopes.getStore());
   readonly executions: Map<string, Execution[]> = new Map();
   readonly repeated: RepeatedEffect[] = [];
   /** The workers of the step functions and hooks that are running. */
@@ -200,6 +187,9 @@ export class Trace implements Disposable {
         const result = await this.#scopes.run(scope, handler, input, new Proxy<Context>(task, { get }));
         run.onReturn();
         return result;
+      } catch (error) {
+        scope.hasThrown = true;
+        throw error;
       } finally {
         if (!this.#survives(worker, `before ${label} ends`)) await never();
       }
@@ -230,6 +220,7 @@ export class Trace implements Disposable {
     if (method === "continueWith") {
       this.size += 1;
       this.#effects.delete(scope.label);
+      this.entityCalls.forget(scope.label);
       this.replays.forget(scope.label);
       return this.#survives(worker, `before ${scope.label} continues`);
     }
@@ -278,6 +269,7 @@ export class Trace implements Disposable {
     try {
       actual = { value: snapshot(await this.#scopes.run(scope, run)), at: this.elapsedMs };
     } catch (thrown) {
+      scope.hasThrown = true;
       actual = { thrown, at: this.elapsedMs };
     }
     this.observed.order.push(label);
@@ -341,16 +333,6 @@ function interceptAnswers(
         refuse: (reason: string) => (mayCall("request.refuse", reason) ? request.refuse(reason) : never()),
       },
     );
-}
-
-function numbered({ counts }: Scope, label: string): string {
-  const count = (counts.get(label) ?? 0) + 1;
-  counts.set(label, count);
-  return withNumber(label, count);
-}
-
-function withNumber(label: string, count: number): string {
-  return count === 1 ? label : `${label} #${count}`;
 }
 
 /** A killed process runs no further code, not even `finally`. */

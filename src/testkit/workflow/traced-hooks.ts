@@ -1,7 +1,8 @@
 /** Fits the application's hooks to a simulated worker, which has virtual time and can be killed inside this process. */
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import type { HookedRun, TaskHooks } from "../../work/tasks/run/hooks.ts";
-import type { Trace, TracedWorker } from "./trace.ts";
+import type { TracedWorker } from "./scopes.ts";
+import type { Trace } from "./trace.ts";
 
 type Hook<Call> = (call: Call, next: () => Promise<void>) => unknown;
 

@@ -35,7 +35,7 @@ export interface WorkflowCheckOptions<In, Out, Messages extends TaskMessages = T
   /**
    * Also rejects if a new process changes a step's result or omits a side effect, even one as harmless as
    * `{ cached: true }`. With false, only if a value becomes `undefined`, `null` or `NaN`, and a permit around several
-   * steps is only a note. Default: true.
+   * steps, or an entity's call that takes effect twice, is only a note. Default: true.
    */
   readonly strict?: boolean;
   /** Replaces the global `Date` during each run, so that handlers, steps and `drive` read virtual time. Default: true. */

@@ -220,6 +220,7 @@ export class WorkflowRun<In, Out> {
       },
     };
     q.tasks.setHooks(tracedHooks(this.#settings.hooks, this.#trace, worker, killed.promise));
+    this.#trace.entityCalls.watch(q, worker);
     const types: TaskDefinition<unknown, unknown>[] = [];
     const define = q.tasks.define.bind(q.tasks);
     const typeOf = q.tasks.type.bind(q.tasks) as (...args: unknown[]) => TaskType<unknown, unknown>;

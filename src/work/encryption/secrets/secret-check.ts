@@ -97,9 +97,13 @@ export class SecretCheck {
   }
 
   /** Whether the first key may be mistyped: it is unchecked, or its ID has another secret, which the codec lacks. */
-  isInDoubt({ fingerprints }: Encryption): boolean {
+  isInDoubt(encryption: Encryption): boolean {
+    return this.#entryOf(encryption.fingerprints[0] ?? "") === undefined || this.hasRival(encryption);
+  }
+
+  /** Whether the first key's ID has another secret, which the codec lacks. */
+  hasRival({ fingerprints }: Encryption): boolean {
     const [first = ""] = fingerprints;
-    if (this.#entryOf(first) === undefined) return true;
     return this.#conflicts(fingerprints).some(([other]) => idOf(other) === idOf(first));
   }
 
