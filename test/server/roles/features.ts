@@ -4,6 +4,7 @@ import { once } from "node:events";
 import { setTimeout as sleep } from "node:timers/promises";
 import { directory } from "../../../src/backends/files/index.ts";
 import {
+  type GlobalTransaction,
   type Kv,
   kvParticipant,
   type Quorate,
@@ -100,6 +101,21 @@ async function sync({ age }: Context, site: Quorate, hub: Quorate, keys: number)
   await using link = replica(site, "name").sync(hub);
   await link.caughtUp();
   await age();
+}
+
+function defineWallets(q: Quorate, name = "name") {
+  const wallets = q.entities.define(name, {
+    initial: () => 0,
+    methods: {
+      add: (wallet, cents: number) => (wallet.state += cents),
+      addLater: (wallet) => wallet.setAlarm("add", { delayMs: 1 }),
+      pay: (wallet, to: string) => void wallet.send(recipients(to), "a").add(1),
+      mail: (wallet) => void wallet.submit(q.tasks.type<null, void>("type"), null),
+    },
+    alarms: { add: (wallet) => void (wallet.state += 1) },
+  });
+  const recipients = (to: string) => defineWallets(q, to);
+  return wallets;
 }
 
 export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = {
@@ -261,6 +277,43 @@ export const FEATURES: Record<string, (context: Context) => Promise<unknown>> = 
       },
       { timeoutMs: 120_000 },
     ),
+  "Entities: `read()`, `list()` and `watch()`": async ({ q, root }) => {
+    await defineWallets(root).get("a").add(1);
+    const wallets = defineWallets(q);
+    assert.equal(await wallets.read("a"), 1);
+    assert.equal((await Array.fromAsync(wallets.list())).length, 1);
+    for await (const state of wallets.watch("a")) return assert.equal(state, 1);
+  },
+  "Entities: all calls": async ({ q, root }) => {
+    const wallets = defineWallets(q);
+    const contend = async (each: typeof wallets): Promise<void> => {
+      for (let n = 0; n < 5; n++) await each.get("a", { callId: crypto.randomUUID() }).add(1);
+    };
+    await Promise.all([wallets, defineWallets(root)].map(contend));
+    assert.equal(await wallets.get("a").add(0), 10);
+    await wallets.erase("a");
+  },
+  "Entities that set alarms, send or submit": async ({ q }) => {
+    const wallet = defineWallets(q).get("a");
+    await wallet.addLater();
+    await wallet.pay("recipient");
+    await wallet.mail();
+  },
+  "Entities: `start()`": async ({ q, root, background }) => {
+    const wallets = defineWallets(root);
+    await wallets.get("b").pay("name");
+    await wallets.get("b").addLater();
+    background(defineWallets(q).start().ended);
+    for (const key of ["a", "b"]) for await (const state of wallets.watch(key)) if (state === 1) break;
+  },
+  "Entities in a transaction": async ({ q, local }) => {
+    q.transactions.use(storeParticipant("other", local.kv));
+    const [here, there] = [defineWallets(q), defineWallets(local)];
+    await here.get("a").add(1);
+    const transfer = (tx: GlobalTransaction) =>
+      Promise.all([tx.on(here).get("a").add(-1), tx.on(there).get(crypto.randomUUID()).add(1)]);
+    assert.deepEqual(await q.transaction(transfer, { timeoutMs: 120_000 }), [0, 1]);
+  },
   "Service registration": async ({ q }) => {
     await q.services.register({ service: "name", id: "a", address: "127.0.0.1", port: 1 });
     await q.services.drain("name", "a");
