@@ -21,6 +21,8 @@ jobs:
       - uses: actions/checkout@v7
         with:
           persist-credentials: false
+          # The check compares the API with that of the latest release.
+          fetch-depth: 0
       - uses: actions/setup-node@v7
         with:
           node-version: 26

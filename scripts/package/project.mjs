@@ -8,9 +8,11 @@ export const manifest = JSON.parse(readFileSync(join(root, "package.json"), "utf
 export const requireTool = createRequire(join(root, "tools", "package.json"));
 
 /** The entry point of each import specifier, as a path below src/ and dist/ without an extension. */
-export const entryBySpecifier = new Map(
-  Object.entries(manifest.exports)
-    .filter(([, target]) => typeof target !== "string")
-    .map(([subpath, target]) => [`quorate${subpath.slice(1)}`, target.default.replace(/^\.\/dist\/(.*)\.js$/, "$1")]),
-);
+export const entriesOf = ({ exports }) =>
+  new Map(
+    Object.entries(exports)
+      .filter(([, target]) => typeof target !== "string")
+      .map(([subpath, target]) => [`quorate${subpath.slice(1)}`, target.default.replace(/^\.\/dist\/(.*)\.js$/, "$1")]),
+  );
+export const entryBySpecifier = entriesOf(manifest);
 export const libraryEntries = [...entryBySpecifier.values()];
