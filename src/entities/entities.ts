@@ -72,6 +72,7 @@ const DEFINITION: Spec<Definition> = {
 /**
  * Keyed state whose calls take effect once, together with their alarms, tasks and messages.
  *
+ * Young: upgrade steps are more likely here than elsewhere.
  * @example
  * ```ts
  * const counters = q.entities.define("counter", {

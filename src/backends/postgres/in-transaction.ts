@@ -105,6 +105,8 @@ export class InTransaction {
    * `unique` that wait together submit one task, but each batch of 256 rows that leaves the inbox can submit one. A
    * relay that waits for `maxLength` can notice free capacity 30 s late. The submitted task's `submittedAt` is the time
    * of this call.
+   *
+   * Relays are young: upgrade steps are more likely here than elsewhere.
    * @returns the task that makes it, whose result has the ID of the submitted task
    * @throws QuorateError the errors of the other form, except `QUEUE_FULL`: the submission waits for capacity
    */

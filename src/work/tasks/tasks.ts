@@ -224,6 +224,8 @@ export class Tasks {
    * Cancels the tasks with these labels in all types, waits for their handlers and cleanup steps, and deletes them. Returns
    * their number. It lets a task without a delay run if a cleanup or a cancelled handler has submitted it, or if it is
    * submitted meanwhile. Not atomic, but safe to repeat.
+   *
+   * Young: upgrade steps are more likely here than elsewhere.
    * @throws QuorateError `FAILED_PRECONDITION` if an active schedule has the labels, a failed task's cleanup needs an operator,
    * or a task that it lets run has failed or remains; `TIMEOUT` if a task has not ended within `waitMs`
    */

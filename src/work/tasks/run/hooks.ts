@@ -38,6 +38,7 @@ export interface HookedStep extends HookedRun {
  * hangs. The outcome is stored after the hook has returned. A hook fails the attempt if it skips `next()`, throws before
  * it or after a success, or takes another 30 s. It can throw `snooze()` before `next()`, but cannot undo a failure.
  *
+ * Young: upgrade steps are more likely here than elsewhere.
  * @example
  * ```ts
  * const hooks: TaskHooks = { run: (run, next) => tenants.run(run.labels.tenant, next) };

@@ -147,6 +147,8 @@ export interface TaskOptions<
    * If a process without the option ends a task, the other workers find that about 10 seconds later, and warn with
    * `QUORATE_WHEN_ENDED`. They miss a task that was retried or removed by then. Once no worker has had the option for
    * 10 to 20 minutes, the others drop the followers that are not submitted yet, with the same warning.
+   *
+   * Young: upgrade steps are more likely here than elsewhere.
    */
   readonly whenEnded?: WhenEnded;
   /**
