@@ -62,12 +62,17 @@ export interface EntityMembers<State, AlarmName, Set> {
 export type Entity<State, Alarms extends string | object = never> = EntityMembers<
   State,
   Alarms extends string ? Alarms : keyof Alarms,
-  [Alarms] extends [never] ? unknown : SetAlarm<Alarms>
+  [Alarms] extends [never]
+    ? { name: string; "to set an alarm, name it: Entity<State, 'close'>"?: never }
+    : SetAlarm<Alarms>
 >;
 
 /** What a method may return: any value but a promise. */
 // biome-ignore lint/suspicious/noConfusingVoidType: a method may return nothing
-export type NotAPromise = void | null | string | number | boolean | bigint | (object & { readonly then?: never });
+export type NotAPromise = void | null | string | number | boolean | bigint | (object & NoThen);
+
+/** The compiler's error for an asynchronous method ends with this text. */
+type NoThen = { readonly then?: "a method must be synchronous: submit a task for I/O" };
 
 /** The arguments of each alarm, after the entity. */
 export type AlarmArguments<Names extends string, Alarms> = {

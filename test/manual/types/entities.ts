@@ -16,6 +16,8 @@ const wallets = q.entities.define("wallet", {
 });
 
 const bestOf = (lot: Entity<Lot>): number => lot.state.best;
+// @ts-expect-error the type does not name the alarm
+const unnamed = (lot: Entity<Lot>): void => lot.setAlarm("remind", { delayMs: 1 });
 const remind = (lot: Entity<Lot, "remind">): void => lot.setAlarm("remind", { at: new Date() });
 const extend = (lot: Entity<Lot, { close: [winner: string] }>): void => {
   lot.setAlarm("close", { delayMs: 1 }, lot.state.bidder);
@@ -32,6 +34,7 @@ const lots = q.entities.define("lot", {
       lot.state = { ...lot.state, best, bidder };
       lot.setAlarm("close", { delayMs: 10_000 }, bidder);
       remind(lot);
+      unnamed(lot);
       extend(lot);
       return true;
     },
