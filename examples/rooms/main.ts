@@ -2,23 +2,24 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { checkEqual } from "../methods/support/check.ts";
 import { Demo } from "../methods/support/demo.ts";
+import { readFlags } from "../methods/support/flags.ts";
+import { startDashboard } from "../methods/support/site.ts";
 import { say } from "../methods/support/supervised.ts";
 import { history } from "./app/log.ts";
 import { ROOMS } from "./app/model.ts";
 import { injectFaults } from "./harness/faults.ts";
-import { readFlags } from "./harness/flags.ts";
-import { startDashboard, startSite } from "./harness/site.ts";
+import { startSite } from "./harness/site.ts";
 import { System } from "./harness/system.ts";
 import { Traffic } from "./harness/traffic.ts";
 import { verifyRoom } from "./harness/verify.ts";
 
-const { faults, seconds } = readFlags();
+const { faults, seconds } = readFlags("rooms", "kill, freeze, add and stop processes");
 // On Ctrl-C or an error, the Demo stops every process, removes the data and exits.
 const demo = new Demo();
 say(`starting the chat, with temporary data in ${demo.directory}`);
 const system = await System.start(demo);
 const url = await startSite(system);
-const dashboard = await startDashboard(system);
+const dashboard = await startDashboard(system.q);
 console.log(`
 Chat:       ${url}
 Dashboard:  ${dashboard}/

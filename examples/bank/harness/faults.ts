@@ -1,7 +1,7 @@
-/** Breaks the bank's processes, one at a time, and measures how long transfers pause. */
+/** Breaks the processes of the bank or the auction, one at a time, and measures how long the traffic pauses. */
 import { randomInt } from "node:crypto";
 import { setTimeout as sleep } from "node:timers/promises";
-import type { RemoteStore } from "quorate";
+import type { Quorate, RemoteStore } from "quorate";
 import { type Supervised, say } from "../../methods/support/supervised.ts";
 import { until } from "../../methods/support/until.ts";
 import type { System } from "./system.ts";
@@ -20,10 +20,16 @@ const ACTIONS: Readonly<Record<string, (target: Supervised) => Promise<void>>> =
 };
 export const FAULTS: readonly string[] = Object.keys(ACTIONS);
 
+interface Targets {
+  readonly q: Quorate;
+  /** By kind. Every second round hits the leader of the kinds "member" and "instance". */
+  readonly processes: Readonly<Record<string, readonly Supervised[]>>;
+}
+
 /** Continues for `seconds`, and until each fault has hit each kind of process. Returns the longest pause after each. */
 export async function injectFaults(
-  system: System,
-  traffic: Traffic,
+  system: Targets,
+  traffic: Pick<Traffic, "recovered">,
   seconds: number,
   only: string | undefined,
 ): Promise<Map<string, number>> {
@@ -38,12 +44,12 @@ export async function injectFaults(
         await sleep(randomInt(300));
         const leader = round % 2 === 0 ? await leaderOf(system, kind) : undefined;
         const target = processes.find(({ name }) => name === leader) ?? processes[randomInt(processes.length)];
-        if (target === undefined) throw new Error(`the bank has no ${kind}`);
+        if (target === undefined) throw new Error(`there is no ${kind}`);
         const role = kind === "member" ? "the cluster's leader" : "the auditor";
         say(`${action} ${target.name}${target.name === leader ? `, ${role}` : ""}`);
         await inject(target);
         const pauseMs = await traffic.recovered();
-        say(`  transfers paused for ${(pauseMs / 1_000).toFixed(1)} s`);
+        say(`  the traffic paused for ${(pauseMs / 1_000).toFixed(1)} s`);
         const fault = `${action} ${kind}`;
         pauses.set(fault, Math.max(pauseMs, pauses.get(fault) ?? 0));
       }
@@ -60,8 +66,8 @@ export async function deploy({ processes }: System, traffic: Traffic): Promise<n
   return await traffic.recovered();
 }
 
-async function leaderOf({ q }: System, kind: string): Promise<string | undefined> {
-  if (kind === "store") return undefined;
+async function leaderOf({ q }: Targets, kind: string): Promise<string | undefined> {
+  if (kind !== "member" && kind !== "instance") return undefined;
   return await until(`a leader among the ${kind}s`, async () => {
     if (kind === "instance") return (await q.election("auditor").leader())?.value;
     const { members, leader } = await (q.store as RemoteStore).clusterStatus();
