@@ -22,9 +22,9 @@ if (name === "" || file === undefined) {
   process.exit(2);
 }
 
-// The processes of the bank, or of the chat, share one bundle of the library. The children inherit the variable.
+// The processes of the auction, the bank or the chat share one bundle of the library. The children inherit the variable.
 const BUNDLED = ["index", "dashboard/server/index"];
-if (name === "bank" || name === "rooms") {
+if (["auction", "bank", "rooms"].includes(name)) {
   process.stdout.write("Bundling the library for the example's processes\n");
   const { bundleLibrary } = await import("./example-bundle.mjs");
   process.env.EXAMPLE_BUNDLE = realpathSync(await bundleLibrary(BUNDLED));

@@ -1,4 +1,4 @@
-/** Runs the examples that start a whole system: `npm run example bank` and `npm run example rooms`. */
+/** Runs the examples that start a whole system: the bank, the chat and the auction. */
 import assert from "node:assert/strict";
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";

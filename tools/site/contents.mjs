@@ -20,6 +20,7 @@ export const CONTENTS = [
       ["Example programs", "examples/README.md"],
       "examples/methods/README.md",
       "examples/bank/README.md",
+      "examples/auction/README.md",
       "examples/rooms/README.md",
       "examples/billing/README.md",
       "examples/saas/README.md",

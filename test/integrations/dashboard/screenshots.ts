@@ -17,7 +17,7 @@ import { startDashboard } from "./fixture.ts";
 const IMAGES = join(import.meta.dirname, "../../../docs/images");
 const BANK_SECONDS = 100;
 const WAIT = { withinMs: 120_000 };
-const NAMES = ["bank", "overview", "rooms", "workflow"];
+const NAMES = ["auction", "bank", "overview", "rooms", "workflow"];
 const wanted = process.argv.length > 2 ? process.argv.slice(2) : NAMES;
 for (const name of wanted) assert.ok(NAMES.includes(name), `there is no picture "${name}": give ${NAMES.join(", ")}`);
 
@@ -86,6 +86,16 @@ async function captureRooms(browser: Browser, url: string): Promise<void> {
   await capture(opened, "Hello from the browser!", "rooms.png");
 }
 
+/** Saves the auction's page with some sales, and a bid from its form. */
+async function captureAuction(browser: Browser, url: string): Promise<void> {
+  const opened = await openPage(browser, url);
+  const { page } = opened;
+  await page.locator("#sales .row").nth(2).waitFor({ timeout: 480_000 });
+  await page.locator(".lot li:nth-child(4)").nth(2).waitFor({ timeout: 480_000 });
+  await page.locator(".lot[data-status=open] button").last().click();
+  await capture(opened, "Your bid of", "auction.png");
+}
+
 /** Runs an example during `work`, which gets a function that waits for output and returns the pattern's first group. */
 async function withExample(
   name: string,
@@ -112,6 +122,8 @@ if (wanted.includes("bank") || wanted.includes("overview")) {
     if (wanted.includes("overview")) await captureOverview(browser, await printed(/Dashboard: +(\S+)\n/));
   });
 }
+if (wanted.includes("auction"))
+  await withExample("auction", async (printed) => await captureAuction(browser, await printed(/Auction: +(\S+)\n/)));
 if (wanted.includes("rooms"))
   await withExample("rooms", async (printed) => await captureRooms(browser, await printed(/Chat: +(\S+)\n/)));
 if (wanted.includes("workflow")) {
