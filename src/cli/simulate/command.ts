@@ -33,6 +33,7 @@ interface Settings {
   readonly unique?: boolean;
   readonly groups?: boolean;
   readonly routing?: boolean;
+  readonly entities?: boolean;
 }
 
 const MAX_SEEDS = 10_000_000;
@@ -79,6 +80,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
     .option("--members <number>", "initial cluster size (default: chosen by the seed)", wholeNumber(1, 9))
     .option("--recipes", "run the coordination workload: locks, elections, counters and similar")
     .option("--routing", "run the workload of calls to the owners of partitions")
+    .option("--entities", "run the workload of entities: calls, alarms, messages and transfers")
     .option("--work", "run the queue, task and schedule workload")
     .option("--fairness", "run the workload of tasks whose keys share workers fairly")
     .option("--groups", "run the workload of tasks with groups")
@@ -123,7 +125,7 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       };
       list(faultKinds);
       terminal.out(
-        "\nApplication faults (with --groups, --unique, --outages, --fairness, --recipes, --routing, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
+        "\nApplication faults (with --entities, --groups, --unique, --outages, --fairness, --recipes, --routing, --work, --steps, --transactions or --three-phase; not valid in --faults):\n",
       );
       list(clientFaultKinds);
       return;
@@ -142,10 +144,11 @@ export function addSimulate(program: Command, terminal: Terminal): void {
       settings.unique,
       settings.groups,
       settings.routing,
+      settings.entities,
     ];
     if (workloadFlags.filter((flag) => flag === true).length > 1) {
       throw usageError(
-        "--groups, --unique, --outages, --fairness, --recipes, --routing, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
+        "--entities, --groups, --unique, --outages, --fairness, --recipes, --routing, --work, --steps, --transactions and --three-phase are mutually exclusive: use only one",
       );
     }
     const { engines } = await import("../../server/consensus/engines.ts");
@@ -179,6 +182,7 @@ function toRun(settings: Settings): Run {
     unique,
     groups,
     routing,
+    entities,
   } = settings;
   const count = settings.seeds ?? (settings.seed === undefined ? 100 : 1);
   return {
@@ -198,6 +202,7 @@ function toRun(settings: Settings): Run {
       ...(unique === undefined ? {} : { unique }),
       ...(groups === undefined ? {} : { groups }),
       ...(routing === undefined ? {} : { routing }),
+      ...(entities === undefined ? {} : { entities }),
       ...(steps === undefined ? {} : { steps }),
       ...(transactions === undefined ? {} : { transactions }),
       ...(threePhase === undefined ? {} : { threePhase }),

@@ -162,10 +162,12 @@ export function commandFor({
   unique,
   groups,
   routing,
+  entities,
 }: SeedOptions): string {
   const args = ["quorate simulate", `--seed ${seed}`];
   if (recipes === true) args.push("--recipes");
   if (routing === true) args.push("--routing");
+  if (entities === true) args.push("--entities");
   if (work === true) args.push("--work");
   if (steps === true) args.push("--steps");
   if (transactions === true) args.push("--transactions");

@@ -9,6 +9,7 @@ import { SeededRandom } from "../../../server/consensus/random.ts";
 import type { TransportLimits } from "../../../server/peers/limits.ts";
 import { drawFaults } from "../faults/draw.ts";
 import type { FaultKind } from "../faults/fault.ts";
+import { entityDefaults, withEntities } from "./draw-entities.ts";
 import { type FastPaths, withFastPaths } from "./draw-fast-paths.ts";
 import { withLateRequests } from "./draw-late-requests.ts";
 import { drawsOutages, withOutages } from "./draw-outages.ts";
@@ -58,6 +59,8 @@ export interface PlanOptions {
   readonly groups?: boolean;
   /** Runs client processes that call the owners of partitions. Set at most one workload option. */
   readonly routing?: boolean;
+  /** Runs client processes that call entities. Set at most one workload option. */
+  readonly entities?: boolean;
 }
 
 /**
@@ -92,17 +95,20 @@ export function drawPlan(seed: number, overrides: PlanOptions = {}): Plan {
   else if (isUnconstrained && drawsRepeatedPauses(seed)) whole = withRepeatedPauses(plan);
   else if (isUnconstrained && drawsOutages(seed)) whole = withOutages(plan);
   else if (isUnconstrained && drawsThinLinks(seed)) whole = withThinLinks(plan);
-  if (addClients === withRecipes || addClients === withRouting) whole = withLateRequests(whole);
+  if (addClients === withRecipes || addClients === withRouting || addClients === withEntities)
+    whole = withLateRequests(whole);
   return options.keep === undefined ? whole : withFaults(whole, options.keep);
 }
 
-function defaultsOf(seed: number, { threePhase, steps }: PlanOptions): PlanOptions {
+function defaultsOf(seed: number, { threePhase, steps, entities }: PlanOptions): PlanOptions {
+  if (entities === true) return entityDefaults(seed);
   if (threePhase === true) return THREE_PHASE_DEFAULTS;
   return steps === true ? stepsDefaults(seed) : {};
 }
 
 function clientWorkloadOf(options: PlanOptions): ((plan: Plan) => Plan) | null {
   const { recipes, work, transactions, threePhase, steps, fairness, outages, unique, groups, routing } = options;
+  if (options.entities === true) return withEntities;
   if (routing === true) return withRouting;
   if (groups === true) return withGroups;
   if (unique === true) return withUniqueKeys;

@@ -7,6 +7,7 @@
  */
 import type { RemoteLimits } from "../../../client/connection/remote/options.ts";
 import type { Keepalive } from "../client-processes/network-channel.ts";
+import type { EntityPlan } from "./entity-plan.ts";
 import type { StepsPlan } from "./steps-plan.ts";
 import type { TransactionName, TransactionPlan } from "./transaction-plan.ts";
 import type { WorkName, WorkPlan } from "./work-plan.ts";
@@ -39,7 +40,8 @@ export type OperationName =
   | "rate limiters"
   | "unique"
   | "groups"
-  | "routing";
+  | "routing"
+  | "entities";
 
 /**
  * A human-readable description of each kind of client fault. The names appear in `--list-faults` and in trace files, so
@@ -109,6 +111,8 @@ export interface RecipePlan {
   readonly transactions: TransactionPlan | null;
   /** Absent if the run uses no durable steps. */
   readonly steps?: StepsPlan;
+  /** Absent if the run uses no entities. */
+  readonly entities?: EntityPlan;
   /** Sorted by start time. */
   readonly faults: readonly ClientFault[];
 }

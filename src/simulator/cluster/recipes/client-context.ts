@@ -7,6 +7,7 @@ import type { Quorate } from "../../../api/quorate.ts";
 import type { CallOptions } from "../../../client/connection/store.ts";
 import type { SeededRandom } from "../../../server/consensus/random.ts";
 import type { ClientIncarnation } from "../client-processes/client-process.ts";
+import type { EntityHistory } from "../entities/history.ts";
 import type { RecipePlan } from "../plan/recipe-plan.ts";
 import type { StepsHistory } from "../steps/history.ts";
 import type { TransactionRecorder } from "../transactions/recorder.ts";
@@ -20,6 +21,7 @@ export interface SharedContext {
   readonly recorder: RecipeRecorder;
   readonly work: WorkRecorder;
   readonly steps: StepsHistory;
+  readonly entities: EntityHistory;
   readonly transactions: TransactionRecorder;
   readonly databases: readonly SimDatabase[];
   /** Called whenever a client is about to send a database an update of a three-phase record. */

@@ -1,4 +1,5 @@
 /** Maps the operation names in a plan to their implementations. */
+import { startEntityWorkers, useEntities } from "../entities/operations.ts";
 import type { OperationName } from "../plan/recipe-plan.ts";
 import { callOwners, ownPartitions } from "../routing/operations.ts";
 import { useScenarios, workOnScenarios } from "../steps/scenarios/operations.ts";
@@ -51,6 +52,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
   latch: useLatch,
   ids: useIds,
   routing: callOwners,
+  entities: useEntities,
   "rate limiters": useRateLimiters,
   queue: useQueue,
   lines: useMessageGroups,
@@ -70,6 +72,7 @@ export const operations: { readonly [name in OperationName]: Operation } = {
 export const backgroundJobs: { readonly [name in OperationName]?: readonly BackgroundJob[] } = {
   election: [observeElection],
   routing: [ownPartitions],
+  entities: [startEntityWorkers],
   queue: [consume("mail")],
   lines: [consume("lines")],
   tasks: [workOnTasks, runSchedules, recoverSubmissions],

@@ -3,6 +3,7 @@
  * progress, and after the clients stop, no locks, messages or transactions may remain. Finally, their histories are
  * checked against the reference history.
  */
+import { checkEntities } from "../checkers/entities/index.ts";
 import { recipeCheckers } from "../checkers/recipes/index.ts";
 import { checkRateLimits } from "../checkers/recipes/rate-limits.ts";
 import { checkRouting } from "../checkers/routing.ts";
@@ -90,6 +91,10 @@ export class RecipeRun {
     const { recorder, work, transactions, databases } = this.workload;
     const { reference } = world.observer;
     const { plan } = this.workload;
+    if (plan.entities !== undefined) {
+      const violation = checkEntities(this.workload.entities, reference, world.observer.coverage);
+      return violation === null ? undefined : world.violated(violation.property, violation.message);
+    }
     if (plan.recipes.includes("routing")) {
       const violation = checkRouting(routingHistoryOf(this.workload), reference, world.observer.coverage);
       return violation === null ? undefined : world.violated(violation.property, violation.message);

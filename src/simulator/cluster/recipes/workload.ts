@@ -13,6 +13,7 @@ import { TRANSACTIONS } from "../../../transactions/options.ts";
 import { VirtualMachine } from "../../virtual/machine.ts";
 import { streamFrom } from "../../virtual/random.ts";
 import { type ClientIncarnation, ClientProcess } from "../client-processes/client-process.ts";
+import { EntityHistory } from "../entities/history.ts";
 import type { EventTime } from "../history.ts";
 import type { OperationName, RecipePlan } from "../plan/recipe-plan.ts";
 import { fullStackOf } from "../stack-frames.ts";
@@ -51,6 +52,10 @@ const PENDING_WORK_KEY = /^(queue|task)\/[^/]+\/\/([mkdcsahpz]|g\/ticket)\//;
 const WORKFLOW_KEY = /^task\/(flow|child|scenario-\w+)\/\/(steps|g\/[wzl]|[lv])\//;
 /** The stops, waits, stored lists and unfinished members of groups. */
 const GROUP_KEY = /^task\/(import|row)\/\/(g\/[xy]|steps|members\/[^/]+\/open)\//;
+/** The records of the wake-ups, messages and tasks of entities, in both stores. */
+const ENTITY_TASK_KEY = /^(annex\/)?task\/(account\/\w+|notice)\/\/t\//;
+/** The failed messages of entities whose follower has not been submitted yet. */
+const FOLLOWER_KEY = /^(annex\/)?task\/account\/sends\/\/ended\//;
 /** The keys of task records. The value shows whether the task has ended. */
 const TASK_RECORD_KEY = /^task\/[^/]+\/\/t\//;
 /**
@@ -67,6 +72,7 @@ export class RecipeWorkload implements SharedContext {
   readonly recorder: RecipeRecorder;
   readonly work: WorkRecorder;
   readonly steps: StepsHistory;
+  readonly entities: EntityHistory;
   readonly transactions: TransactionRecorder;
   readonly clients: readonly ClientProcess[];
   readonly databases: readonly SimDatabase[];
@@ -88,6 +94,7 @@ export class RecipeWorkload implements SharedContext {
     this.recorder = new RecipeRecorder(timestamp);
     this.work = new WorkRecorder(timestamp, plan.work?.attempts ?? 0);
     this.steps = new StepsHistory(timestamp);
+    this.entities = new EntityHistory(timestamp);
     this.transactions = new TransactionRecorder(timestamp);
     // In three-phase runs the cluster is down for long periods, during which clients dial every known host. In those
     // runs, clients therefore know only the initial members, unless a fault may add one.
@@ -101,7 +108,7 @@ export class RecipeWorkload implements SharedContext {
       const { timeline, network } = world;
       const host = `p${at}`;
       const machine = new VirtualMachine({ name: host, host, timeline, random: streamFrom(this.#random), network });
-      machine.wallShiftMs = plan.steps?.wallShiftsMs[at] ?? 0;
+      machine.wallShiftMs = (plan.steps ?? plan.entities)?.wallShiftsMs[at] ?? 0;
       return new ClientProcess({
         machine,
         hosts,
@@ -203,7 +210,8 @@ export class RecipeWorkload implements SharedContext {
       PENDING_WORK_KEY.test(key) ||
       WORKFLOW_KEY.test(key) ||
       GROUP_KEY.test(key) ||
-      (TASK_RECORD_KEY.test(key) && value.includes('"open"'));
+      FOLLOWER_KEY.test(key) ||
+      ((TASK_RECORD_KEY.test(key) || ENTITY_TASK_KEY.test(key)) && value.includes('"open"'));
     const { kvs } = keyspace.range(rangeRequest("\0", { rangeEnd: "\0" }));
     return [...kvs.filter(isLeftover).map(({ key }) => key), ...undecided(kvs, this.databases)];
   }
