@@ -8,7 +8,7 @@ import { clusterContext } from "../client/session/cluster-context.ts";
 import { checkOptions, invalidArgument, MISPLACED, type Spec } from "../shared/arguments/check.ts";
 import { refuseInMethod } from "../shared/arguments/method-guard.ts";
 import * as is from "../shared/arguments/rules.ts";
-import { repeatedWorkOf } from "../work/tasks/store/repeated-work.ts";
+import { type RepeatedWork, repeatedWorkOf } from "../work/tasks/store/repeated-work.ts";
 import { sweepIfDue } from "./background/sweep.ts";
 import { EntityWorker, type EntityWorkerOptions } from "./background/worker.ts";
 import type { CallId, Reply } from "./calls/call.ts";
@@ -82,15 +82,11 @@ export class EntityType<State, Methods> {
     return this.#handle(key, async (method, args, encoded, subject) => {
       const type = this.#type;
       using ctx = clusterContext(type.store, tryOnceIfZeroTimeout({ ...call, label: subject }));
-      let id: CallId | undefined;
+      const hash = callId === undefined ? "" : type.codec.hashOfCall(method, args, subject);
+      const id = typeof callId === "string" ? namedCallId(type, key, callId, hash) : undefined;
       const work = repeatedWorkOf(callId);
-      if (work !== undefined) {
-        id = await callIdOfWork(type, key, work, type.codec.hashOfCall(method, args, subject), ctx);
-        if (id.keepMs === null && work.task !== undefined) sweepIfDue(type.state, work.task.type);
-      } else if (typeof callId === "string") {
-        id = namedCallId(type, key, callId, type.codec.hashOfCall(method, args, subject));
-      }
-      return await this.#executor.run(type, key, { kind: "method", method, args: encoded, id }, ctx);
+      const findId = work && (() => this.#idOfWork(key, work, hash, ctx));
+      return await this.#executor.run(type, key, { kind: "method", method, args: encoded, id }, ctx, findId);
     });
   }
 
@@ -199,6 +195,12 @@ export class EntityType<State, Methods> {
       };
     }
     return handle as EntityHandle<Methods>;
+  }
+
+  async #idOfWork(key: string, work: RepeatedWork, hash: string, ctx: OperationContext): Promise<CallId> {
+    const id = await callIdOfWork(this.#type, key, work, hash, ctx);
+    if (id.keepMs === null && work.task !== undefined) sweepIfDue(this.#type.state, work.task.type);
+    return id;
   }
 
   #contextOf(call: "read" | "erase", key: string, options: CallOptions | undefined): OperationContext {

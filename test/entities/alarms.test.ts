@@ -188,3 +188,18 @@ test("setAlarm names what is wrong", async () => {
       message,
     );
 });
+
+test("an outage while an alarm's task is admitted is not a failure of the alarm", async () => {
+  const { world, run, connect } = setUp();
+  const { q, store } = connect();
+  const jobs = q.tasks.type("job", { maxLength: 5 });
+  const ring = (timer) => {
+    if (outages-- > 0) store.faults.refuse(20_000);
+    timer.submit(jobs, timer.state.rung.push("x"));
+  };
+  let outages = 1;
+  await run(defineTimers(connect().q).get("a").set("x", 1_000));
+  await world.advance(2_000);
+  const seen = defineTimers(q, { ring }).get("a", { timeoutMs: MINUTE }).look();
+  assert.deepEqual([await run(seen), await run(jobs.count())], [["x"], 1]);
+});

@@ -140,3 +140,16 @@ test("a mock serves as an ID, and anything else is refused", async () => {
   assert.deepEqual(await run(wallets.read("ada")), { cents: 3 });
   for (const callId of ["", 7, { id: "1" }]) assert.throws(() => scripted(q).type.get("k", { callId }), /callId/);
 });
+
+for (const place of ["the same", "another"]) {
+  test(`a call whose ID is a task of ${place} client keeps its place among the calls of its key`, async () => {
+    const { run, connect } = setUp();
+    const { q } = connect();
+    const wallets = defineWallets(place === "another" ? connect().q : q);
+    const order = q.tasks.define("order", (_, task) =>
+      Promise.all([wallets.get("ada", { callId: task }).deposit(10), wallets.get("ada").balance()]),
+    );
+    order.start();
+    assert.deepEqual(await run(order.run(null)), [10, 10]);
+  });
+}

@@ -159,3 +159,35 @@ test("with createdBy, a message does not create an erased entity again", async (
   assert.equal(await run(logs.read("a")), null);
   assert.equal(await run(q.tasks.type("log/sends").count({ state: "done" })), 1);
 });
+
+for (const end of ["failed", "dropped"]) {
+  test(`a frozen worker cannot apply a message that has ${end} in its successor`, async () => {
+    const { world, run, connect } = setUp();
+    const [{ q }, frozen] = [connect(), connect()];
+    const define = (client) =>
+      defineLogs(client, end === "dropped" ? { createdBy: ["reset"] } : {}, {
+        reset: (log) => void (log.state = ["open"]),
+        append: (log, line) => (log.state.length > 0 ? log.state.push(line) : assert.fail("closed")),
+      });
+    const logs = define(q);
+    const [txn, thaw] = [frozen.store.txn.bind(frozen.store), Promise.withResolvers()];
+    frozen.store.txn = async (request, call) => {
+      if (!request.success.some((op) => op.request.key === "entity/log//state/a")) return await txn(request, call);
+      frozen.store.txn = txn;
+      frozen.rate.rate = 1e-9;
+      await thaw.promise;
+      return await txn(request, call);
+    };
+    define(frozen.q).start();
+    await run(scripted(q).call((entity) => entity.send(logs, "a").append("late")));
+    await world.advance(1_000);
+    logs.start();
+    await world.advance(30_000);
+    assert.equal(await run(q.tasks.type("log/sends").count({ state: end === "failed" ? "failed" : "done" })), 1);
+    await run(logs.get("a").reset());
+    frozen.rate.rate = 1;
+    thaw.resolve();
+    await world.advance(30_000);
+    assert.deepEqual(await run(logs.read("a")), ["open"]);
+  });
+}

@@ -10,6 +10,8 @@ import { logOf } from "../../shared/arguments/warning.ts";
 import { NonRetryableError } from "../../work/handlers/non-retryable.ts";
 import { repeatedWorkOf } from "../../work/tasks/store/repeated-work.ts";
 import type { TaskContext } from "../../work/tasks/store/task-context.ts";
+import type { Attempt } from "../../work/tasks/worker/attempt/attempt.ts";
+import { attemptOf } from "../../work/tasks/worker/attempt/handler-context.ts";
 import { type TaskWorker, WORKER } from "../../work/tasks/worker/task-worker.ts";
 import { describeRequest, type Reply, type Request } from "../calls/call.ts";
 import type { Executor } from "../calls/executor.ts";
@@ -85,7 +87,8 @@ export class EntityWorker implements AsyncDisposable {
     // The sender has checked the size.
     const encoded = type.encode(args, describeEntity(type.name, key), "the arguments", Number.POSITIVE_INFINITY);
     const id = { key: type.state.keys.taskCall(key, work.task, work.name), hash: null, keepMs: null, isRenewed: false };
-    const request = { kind: "message", method, args: encoded, id } as const;
+    const taskClaim = (attemptOf(task) as Attempt<unknown>).delivery.claim;
+    const request = { kind: "message", method, args: encoded, id, taskClaim } as const;
     const reply = await this.#run(key, request, task);
     if (reply === null || !("thrown" in reply)) return;
     type.state.telemetry.counters.failedMessages += 1;

@@ -17,13 +17,21 @@ export interface CallId {
   readonly isRenewed: boolean;
 }
 
+/** A worker's claim on a task: its key, and that key's create revision. */
+export interface TaskClaim {
+  readonly key: ByteString;
+  readonly fence: number;
+}
+
+interface MethodRequest {
+  readonly method: string;
+  readonly args: string;
+  readonly id?: CallId | undefined;
+}
+
 export type Request =
-  | {
-      readonly kind: "method" | "message";
-      readonly method: string;
-      readonly args: string;
-      readonly id?: CallId | undefined;
-    }
+  | (MethodRequest & { readonly kind: "method" })
+  | (MethodRequest & { readonly kind: "message"; readonly taskClaim: TaskClaim })
   /** The wake-up task for the time `at`. */
   | { readonly kind: "wake"; readonly at: number }
   | { readonly kind: "alarms" };

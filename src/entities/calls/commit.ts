@@ -5,7 +5,7 @@
 import type { Caller } from "../../client/context/caller.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { noBranchAfter, noLockAfter } from "../../client/kv/prepared-locks.ts";
-import { comparison, deleteOp, isAbsent, putOp } from "../../client/kv/requests.ts";
+import { comparison, deleteOp, isAbsent, isCreatedAt, putOp } from "../../client/kv/requests.ts";
 import type { WriteResult } from "../../client/session/txn-batcher.ts";
 import type { ByteString, Compare, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
 import { stagedOperations } from "../../transactions/store/staged-writes.ts";
@@ -13,6 +13,7 @@ import { CLAIM_KEEP_MS } from "../store/claim.ts";
 import type { Snapshot } from "../store/snapshot.ts";
 import { STEP_TIMEOUT_MS } from "../store/type-state.ts";
 import type { EntityTypeContext } from "../type-context.ts";
+import type { TaskClaim } from "./call.ts";
 import type { Draft, Receipt } from "./draft.ts";
 
 /** The comparisons for range locks, the write lock and the read locks. */
@@ -25,6 +26,8 @@ export interface Write {
   readonly snapshot: Snapshot;
   /** The call IDs of all calls, including those that have thrown, because their absence has decided those too. */
   readonly receiptKeys: readonly ByteString[];
+  /** Those of its messages; see `task-claims.ts`. */
+  readonly taskClaims: readonly TaskClaim[];
   readonly draft: Draft;
   /** The record to put, null to delete it, or undefined to leave it. */
   readonly value: ByteString | null | undefined;
@@ -80,6 +83,7 @@ function conditionsOf({ state, store }: EntityTypeContext, write: Write): Compar
   ];
   if (record === undefined) compare.push(isAbsent(state.keys.layout));
   for (const key of receiptKeys) if (!receipts.has(key)) compare.push(isAbsent(key));
+  for (const { key, fence } of write.taskClaims) compare.push(isCreatedAt(key, fence));
   // PostgreSQL's fast write takes only the comparison for all branches.
   if (locksKnownAt === 0 && store.databaseServer !== undefined) compare.push(...noBranchAfter(0));
   else compare.push(...noLockAfter(locksKnownAt, [{ key: stateKey, rangeEnd: "" }], LOCK_COMPARISONS));

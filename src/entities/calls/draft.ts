@@ -14,6 +14,7 @@ import { alarmFailed, describeEntity, describeThrown, mismatch, withSubject } fr
 import { removeFields, without } from "../core/fields.ts";
 import { MAX_EFFECT_BYTES, MAX_EFFECTS } from "../core/limits.ts";
 import { type EntityRecord, MAX_SKEW_MS, NONE, timeOf } from "../core/record.ts";
+import { isOutage } from "../store/read.ts";
 import type { EntityTypeContext } from "../type-context.ts";
 import { type Call, type CallId, callIdOf, describeRequest, type Outcome } from "./call.ts";
 import { wakeEffect } from "./effects.ts";
@@ -151,15 +152,18 @@ export class Draft {
     assert(record !== null && alarm !== undefined, "no alarm is due");
     if (this.#isFull || this.#alarms === MAX_ALARMS) return false;
     const subject = `${this.subject}: ${alarm.name}()`;
+    let hasReturned = false;
     try {
       if (call.repeatedAlarms > MAX_REPEATED_ALARMS)
         throw invalidArgument(`${subject}: alarms keep setting times that are already due: give them a delay`);
       const applied = applyAlarm(type, this.#beginRun());
       if ("thrown" in applied) throw applied.thrown;
+      hasReturned = true;
       const staged = this.#needsChecks(type, applied) ? await this.#check(call, applied, subject) : [];
       if (staged !== null && "thrown" in staged) throw staged.thrown;
       if (staged === null || !this.#accept(applied, staged, 0)) return false;
     } catch (error) {
+      if (hasReturned && isOutage(type.state, error)) throw error;
       const reason = describeThrown(error);
       // The task now waits for its retry, so the record must not count on it for a later alarm.
       if (request.kind === "wake") this.#record = withFailure(afterWake(record, request.at), reason);

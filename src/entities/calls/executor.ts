@@ -2,12 +2,13 @@
 import type { Store } from "../../client/connection/store.ts";
 import { withoutContext } from "../../client/context/async-context.ts";
 import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
+import { withdraw } from "../../client/session/txn-batcher.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { currentTrace } from "../../shared/tracing/context.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { RecordCache } from "../store/record-cache.ts";
 import type { EntityTypeContext } from "../type-context.ts";
-import { callIdOf, type Reply, type Request } from "./call.ts";
+import { type CallId, callIdOf, type Reply, type Request } from "./call.ts";
 import { Turn, type TurnMemory, type WaitingCall } from "./turn.ts";
 
 export const MAX_WAITING_CALLS = 10_000;
@@ -29,9 +30,16 @@ export class Executor {
   /**
    * A caller that gives up does not free the key: later calls wait until its write has been settled.
    * @param ctx its label names the call
+   * @param findId for a call ID that may need a read. The call keeps its place meanwhile.
    * @throws QuorateError `OUTCOME_UNKNOWN` if the call may have taken effect. After any other error, it has not.
    */
-  run(type: EntityTypeContext, key: string, request: Request, ctx: OperationContext): Promise<Reply> {
+  run(
+    type: EntityTypeContext,
+    key: string,
+    request: Request,
+    ctx: OperationContext,
+    findId?: () => Promise<CallId>,
+  ): Promise<Reply> {
     const stateKey = type.state.keys.state(key);
     let queue = this.#queues.get(stateKey);
     if (queue === undefined) {
@@ -54,15 +62,21 @@ export class Executor {
       resolve,
       reject: fail,
       isSent: false,
+      pendingId: undefined,
       queuedAt: type.state.telemetry.queuedAt(),
     };
     ctx.onEnd((reason) => reject(call.isSent ? outcomeUnknown(ctx.what, reason) : reason));
     queue.push(call);
+    if (findId !== undefined) call.pendingId = addId(call, findId, queue);
     return promise;
   }
 
   async #drain(key: string, stateKey: ByteString, queue: WaitingCall[]): Promise<void> {
     for (let [first] = queue; first !== undefined; [first] = queue) {
+      if (first.pendingId !== undefined) {
+        await first.pendingId;
+        continue;
+      }
       const calls = queue.splice(0, turnLength(queue, first));
       first.type.state.telemetry.noteTurn(calls);
       queue.unshift(...(await new Turn(first.type, key, calls, this.memory).run()));
@@ -84,12 +98,22 @@ export class Executor {
   }
 }
 
+async function addId(call: WaitingCall, findId: () => Promise<CallId>, queue: WaitingCall[]): Promise<void> {
+  try {
+    call.request = Object.assign({}, call.request, { id: await findId() });
+  } catch (error) {
+    withdraw(queue, call);
+    call.reject(error);
+  }
+  call.pendingId = undefined;
+}
+
 function turnLength(queue: readonly WaitingCall[], first: WaitingCall): number {
   let ids = 0;
   const end = queue.findIndex((call, at) => {
     if (callIdOf(call) !== undefined) ids += 1;
     const hasOtherCodec = call.type.codec.identity !== first.type.codec.identity;
-    return at === MAX_CALLS_PER_TURN || ids > MAX_CALL_IDS_PER_TURN || hasOtherCodec;
+    return at === MAX_CALLS_PER_TURN || ids > MAX_CALL_IDS_PER_TURN || hasOtherCodec || call.pendingId !== undefined;
   });
   return end < 0 ? queue.length : end;
 }

@@ -22,9 +22,10 @@ import type { ObservedCall, WaitReason } from "../../client/telemetry/entity-cal
 import { assert } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
+import { fenced } from "../../work/api/errors.ts";
 import { describeEntity } from "../core/errors.ts";
 import { Claim } from "../store/claim.ts";
-import { isTransient, storeError } from "../store/read.ts";
+import { isOutage, isTransient, storeError } from "../store/read.ts";
 import type { Cached, RecordCache } from "../store/record-cache.ts";
 import type { TypeMarks } from "../store/shared-reads.ts";
 import {
@@ -36,9 +37,10 @@ import {
   snapshotReads,
 } from "../store/snapshot.ts";
 import type { EntityTypeContext } from "../type-context.ts";
-import { type Call, callIdOf, type Outcome, type Reply } from "./call.ts";
+import { type Call, callIdOf, type Outcome, type Reply, type Request } from "./call.ts";
 import { commit } from "./commit.ts";
 import { Draft } from "./draft.ts";
+import { taskClaimReads, taskClaimsOf, withLostClaims } from "./task-claims.ts";
 
 const CLAIM_AFTER_CONFLICTS = 2;
 const MIN_PAUSE_AFTER_ERROR_MS = 20;
@@ -48,6 +50,10 @@ export interface WaitingCall extends Call, ObservedCall {
   readonly ctx: OperationContext;
   readonly resolve: (reply: Reply) => void;
   readonly reject: (error: unknown) => void;
+  /** Its `id` is set when `pendingId` resolves. */
+  request: Request;
+  /** Set while its call ID needs a read. Later calls wait for it. It never rejects. */
+  pendingId: Promise<void> | undefined;
   /** Whether a write that includes it may have been applied. */
   isSent: boolean;
 }
@@ -132,8 +138,7 @@ export class Turn implements Caller {
       const id = callIdOf(call);
       const outcome = await draft.apply(call, id && snapshot.receipts.get(id.key));
       if (outcome === null) break;
-      if ("error" in outcome && isTransient(this.#type.state, outcome.error) && !hasCode(outcome.error, "QUEUE_FULL"))
-        throw outcome.error;
+      if ("error" in outcome && isOutage(this.#type.state, outcome.error)) throw outcome.error;
       outcomes.push(outcome);
     }
     const isDoubted = snapshot.record !== undefined && this.#memory.doubted.has(this.#stateKey);
@@ -171,8 +176,10 @@ export class Turn implements Caller {
     const [stateKey, claimKey, receiptKeys] = [this.#stateKey, this.#claim.key, this.#receiptKeys];
     const reads = snapshotReads(stateKey, claimKey, receiptKeys, true);
     const claims = this.#conflicts >= CLAIM_AFTER_CONFLICTS && snapshot.claim === undefined;
-    const failure = claims ? [...reads, await this.#claim.takeOp()] : reads;
     const sent = this.#calls.slice(0, outcomes.length);
+    const taskClaims = taskClaimsOf(sent);
+    const failure = [...reads, ...taskClaimReads(taskClaims)];
+    if (claims) failure.push(await this.#claim.takeOp());
     const markSent = (isSent: boolean): void => {
       for (const call of sent) call.isSent = isSent;
     };
@@ -180,7 +187,7 @@ export class Turn implements Caller {
     if (preparing !== undefined) await preparing;
     let written: WriteResult;
     try {
-      const write = { stateKey, claimKey, snapshot, receiptKeys, draft, value, failure };
+      const write = { stateKey, claimKey, snapshot, receiptKeys, taskClaims, draft, value, failure };
       written = await commit(this.#type, write, this, () => markSent(true));
     } catch (error) {
       return this.#afterFailedWrite(error, sent, markSent);
@@ -194,6 +201,8 @@ export class Turn implements Caller {
       return this.#reply(value === null ? undefined : { value, modRevision: written.revision }, draft, outcomes);
     }
     markSent(false);
+    const lost = written.responses === null ? [] : withLostClaims(sent, written.responses.slice(reads.length));
+    if (lost.length > 0) this.#rejectFenced(lost);
     this.#afterConflict(written, reads.length, claims);
     return null;
   }
@@ -216,6 +225,11 @@ export class Turn implements Caller {
     }
     this.#reject(this.#calls.slice(0, 1), error);
     return this.#calls.slice(1);
+  }
+
+  #rejectFenced(lost: readonly WaitingCall[]): void {
+    this.#reject(lost, fenced("its task"));
+    this.#calls = this.#calls.filter((call) => !lost.includes(call));
   }
 
   #afterConflict({ responses, revision }: WriteResult, readCount: number, hasClaimed: boolean): void {

@@ -15,6 +15,11 @@ export function isTransient({ store }: EntityTypeState, error: unknown): boolean
   return store.state.is !== "closed" && (isRetryable(error) || hasCode(error, "TIMEOUT", "LEASE_NOT_FOUND"));
 }
 
+/** Whether the checks of a method's tasks have failed only because the store did not respond. */
+export function isOutage(state: EntityTypeState, error: unknown): boolean {
+  return isTransient(state, error) && !hasCode(error, "QUEUE_FULL");
+}
+
 /** Names the entity in an error of the store. */
 export function storeError({ name }: EntityTypeState, subject: string, error: unknown): unknown {
   const grants = `; the role must read and write entity/${name}//, session/ and the task types that it uses, and read txn/`;
