@@ -108,6 +108,7 @@ const RULE_DESCRIPTIONS = {
   "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_LAYERS in tools/layers.mjs",
   "queue-folders": "a folder of queue/ may import only from earlier ones; see QUEUE_FOLDERS in tools/layers.mjs",
   "work-entries": "a front end may import only WORK_ENTRIES of tools/layers.mjs; add its logic to work/operations/",
+  "entity-entry": "a front end may import only operations.ts of entities/, which the library must not import",
   "entry-point-code": "import only types from an entry point, whose code would load the whole library",
   "queue-to-tasks": "queues, topics and their shared files must not import tasks or schedules",
 };
@@ -163,6 +164,12 @@ function rules() {
       { path: "^src/work/(tasks|schedules)/" },
     ),
     forbidden("work-entries", { path: FRONT_END, pathNot: TEST_CODE }, { path: "^src/work/", pathNot: workEntries }),
+    forbidden("entity-entry", { path: FRONT_END, pathNot: TEST_CODE }, { path: "^src/entities/(?!operations\\.ts$)" }),
+    forbidden(
+      "entity-entry",
+      { path: "^src/(?!entities/operations)", pathNot: [FRONT_END, TEST_CODE] },
+      { path: "^src/entities/operations" },
+    ),
     ...inOrder("task-folders", TASKS, TASK_LAYERS.flat()),
     ...inOrder("queue-folders", "src/work/queue", QUEUE_FOLDERS),
     forbidden("layer 0", { path: layerZero }, { path: "^src/", pathNot: layerZero }),

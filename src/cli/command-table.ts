@@ -68,6 +68,7 @@ const groups: Readonly<Record<string, readonly Row[]>> = {
       "submit, inspect and manage background tasks and workflows",
       async () => (await import("./commands/task.ts")).addTask,
     ],
+    ["entity", "list, inspect and erase entities", async () => (await import("./commands/entity.ts")).addEntity],
     [
       "schedule",
       "manage cron and interval schedules for tasks",

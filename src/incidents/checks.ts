@@ -3,6 +3,7 @@
 import { hasCode, OperationContext } from "../client/context/operation-context.ts";
 import { surveyOwnership } from "../client/coordination/partitions/ownership.ts";
 import { getPrefixOp, readNamed } from "../client/kv/multi-read.ts";
+import { checkEntities, withoutEntityTasks } from "../entities/operations.ts";
 import { isError } from "../errors.ts";
 import type { Quorate } from "../index.ts";
 import { OWNERS, SLOTS } from "../transactions/coordinator/records.ts";
@@ -55,28 +56,35 @@ const CHECKS: readonly (Pick<Check, "name" | "page" | "params"> & { readonly par
   { name: "Services", page: "services", parts: [bounded(checkServices)] },
   { name: "Partitions", page: "partitions", parts: [bounded(checkPartitions)] },
   ...WORK_CHECKS.map(({ name, subject, parts }) => ({ name, page: subject, parts: parts.map(bounded) })),
+  { name: "Entities", page: "entities", parts: [bounded(checkEntities)] },
 ];
 
 /** By client: what the members last reported, if that was a lost quorum. */
 const lostQuorums = new WeakMap<Quorate, { readonly findings: readonly Finding[]; readonly at: number }>();
 
-export function runChecks(context: CheckContext): Promise<Check[]> {
-  return Promise.all(
-    CHECKS.map(async ({ parts, ...check }): Promise<Check> => {
-      const results = await Promise.all(parts.map((part) => part(context)));
-      const findings = results.flatMap((result) => result.findings);
-      const excess = findings.length > MAX_FINDINGS ? `only ${MAX_FINDINGS} of ${findings.length} are tracked` : null;
-      const unknown = results.find((result) => result.unknown !== null)?.unknown ?? excess;
-      return {
-        ...check,
-        findings: withSightings(context.q, check.name, findings.slice(0, MAX_FINDINGS), unknown === null),
-        notes: results.flatMap(({ notes = [] }) => notes),
-        unknown,
-        ...(results.some(({ hasFailed }) => hasFailed) && { hasFailed: true }),
-        ...(results.some(({ isDenied }) => isDenied) && { isDenied: true }),
-      };
-    }),
+export async function runChecks(given: CheckContext): Promise<Check[]> {
+  const context = { ...given, names: new Map() };
+  const all = await Promise.all(
+    CHECKS.map(async ({ parts, ...check }) => ({
+      check,
+      found: await Promise.all(parts.map((part) => part(context))),
+    })),
   );
+  const entities = all.find(({ check }) => check.page === "entities")?.found[0];
+  return all.map(({ check, found }): Check => {
+    const results = found.map((result) => withoutEntityTasks(result, entities));
+    const findings = results.flatMap((result) => result.findings);
+    const excess = findings.length > MAX_FINDINGS ? `only ${MAX_FINDINGS} of ${findings.length} are tracked` : null;
+    const unknown = results.find((result) => result.unknown !== null)?.unknown ?? excess;
+    return {
+      ...check,
+      findings: withSightings(context.q, check.name, findings.slice(0, MAX_FINDINGS), unknown === null),
+      notes: results.flatMap(({ notes = [] }) => notes),
+      unknown,
+      ...(results.some(({ hasFailed }) => hasFailed) && { hasFailed: true }),
+      ...(results.some(({ isDenied }) => isDenied) && { isDenied: true }),
+    };
+  });
 }
 
 function bounded(part: Part): Part {

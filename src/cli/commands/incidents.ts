@@ -15,7 +15,7 @@ export function addIncidents(program: Command, terminal: Terminal): void {
   const command = program.command("incidents");
   setHelp(
     command,
-    "List the incidents that the dashboard's overview shows, with their causes and next steps, and then the tasks that failed in the last day, the paused backlogs and the longest running attempts, which are no incidents. It checks for 10 s, so that an election or a restart is not reported. Exits with 1 if there is an incident, or if a check has failed. -w json prints the lists incidents, notes, unknown and denied. An incident or note has check, subject and problem, and these fields, which can be null: kind (postponed, failedCleanup, noWorker, overdue, inbox, failed, paused or running), count, cause, remedy, and the type and id of an example.",
+    "List the incidents that the dashboard's overview shows, with their causes and next steps, and then the tasks that failed in the last day, the paused backlogs and the longest running attempts, which are no incidents. It checks for 10 s, so that an election or a restart is not reported. Exits with 1 if there is an incident, or if a check has failed. -w json prints the lists incidents, notes, unknown and denied. An incident or note has check, subject and problem, and these fields, which can be null: kind (postponed, failedCleanup, noWorker, overdue, inbox, failed, paused, running, overdueAlarm, failingAlarm, overdueMessage, failingMessage or failedMessage), count, cause, remedy, and the type and id (or entity key) of an example.",
     ["quorate incidents", "quorate incidents -w json"],
   );
   addClientOptions(command).action(() =>
@@ -59,7 +59,7 @@ function hasIncident(checks: readonly Check[]): boolean {
 }
 
 function entryOf(check: string, { subject, kind, problem, count, cause, remedy, params }: Remark): Entry {
-  const [type = null, id = null] = [params?.["type"], params?.["id"]];
+  const [type = null, id = null] = [params?.["type"], params?.["id"] ?? params?.["key"]];
   return {
     check,
     kind: kind ?? null,

@@ -2,7 +2,7 @@
 
 import { type Command, Option } from "commander";
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { StepKind, TaskHandle, Tasks } from "../../core.ts";
+import type { Codec, StepKind, TaskHandle, Tasks } from "../../core.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
 import { readable } from "../../work/display.ts";
 import { addClientOptions } from "../client-options.ts";
@@ -44,15 +44,19 @@ export function addKeysFile(command: Command, subject: string): Command {
   );
 }
 
+/** Reads the keys of `addKeysFile`. */
+export async function decryptionKeys(terminal: Terminal, command: Command): Promise<Codec<unknown> | undefined> {
+  const { encryptionKeysFile: file } = command.opts<{ readonly encryptionKeysFile?: string }>();
+  const keys = (await import("../ui/encryption-keys.ts")).readEncryptionKeys(file, terminal);
+  return keys && (await import("../../integrations/encryption/index.ts")).encrypted({ keys, allowPlaintext: true });
+}
+
 /** Reads the keys of `addKeysFile`, and returns a function that applies them to a client's tasks. */
 export async function decryptingTasks(
   terminal: Terminal,
   command: Command,
 ): Promise<(q: { readonly tasks: Tasks }) => Tasks> {
-  const { encryptionKeysFile: file } = command.opts<{ readonly encryptionKeysFile?: string }>();
-  const keys = (await import("../ui/encryption-keys.ts")).readEncryptionKeys(file, terminal);
-  const codec =
-    keys && (await import("../../integrations/encryption/index.ts")).encrypted({ keys, allowPlaintext: true });
+  const codec = await decryptionKeys(terminal, command);
   // Under a name that no type has, the keys decrypt, but never change the type's encryption mark.
   return ({ tasks }) => tasks.withCodecs(() => new Map(codec && [["", codec]]));
 }

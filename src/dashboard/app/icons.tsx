@@ -5,6 +5,7 @@ const PATHS: Readonly<Record<string, string>> = {
   workers: "M5 5h10v10H5zM8 2v3M12 2v3M8 15v3M12 15v3M2 8h3M2 12h3M15 8h3M15 12h3",
   cluster: "M3 3h14v6H3zM3 11h14v6H3zM6 6h1M6 14h1",
   keys: "M10 13a3.5 3.5 0 1 1-7 0 3.5 3.5 0 0 1 7 0M9 10.5 16.5 3M14 6l3 3",
+  entities: "M10 2l7 4v8l-7 4-7-4V6zM3 6l7 4 7-4M10 10v8",
   queues: "M3 5h14M3 10h14M3 15h8",
   topics: "M2 10h15M6 10l5-6h6M6 10l5 6h6",
   tasks: "M3 3h14v14H3zM7 10l2 3 4-6",

@@ -9,6 +9,7 @@ const under = (kind: string, name?: string): string => (name === undefined ? `${
 /** The prefix of the keys that a page changes. A key's name counts up to its first escape. */
 const PREFIXES: Readonly<Record<string, (params: Params) => string>> = {
   keys: ({ key, prefix }) => (key ?? prefix ?? "").replace(/\\.*/s, ""),
+  entities: ({ type }) => under("entity", type),
   tasks: ({ type }) => under("task", type),
   queues: ({ name }) => under("queue", name),
   topics: ({ name }) => under("topic", name),

@@ -4,10 +4,9 @@ import { hasCode, type OperationContext } from "../../client/context/operation-c
 import { deleteOp, deletePrefixOp, isCreatedAt } from "../../client/kv/requests.ts";
 import { senderTo, writeConditionally } from "../../client/kv/unlocked-write.ts";
 import { outcomeUnknown } from "../../client/session/errors.ts";
-import { isTransient, readRecord, storeError } from "./read.ts";
-import type { EntityTypeState } from "./type-state.ts";
+import { isTransient, readRecord, type StoredType, storeError } from "./read.ts";
 
-export async function eraseEntity(state: EntityTypeState, key: string, ctx: OperationContext): Promise<void> {
+export async function eraseEntity(state: StoredType, key: string, ctx: OperationContext): Promise<void> {
   const { store, keys } = state;
   const success = [deleteOp(keys.state(key)), deletePrefixOp(keys.callsOf(key)), deletePrefixOp(keys.taskCallsOf(key))];
   const backoff = new Backoff(store.random);

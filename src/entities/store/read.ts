@@ -10,8 +10,11 @@ import type { Found } from "./shared-reads.ts";
 import { lockOn, refuseIfSpread } from "./snapshot.ts";
 import type { EntityTypeState } from "./type-state.ts";
 
+/** What reading and erasing need. An operator has no more. */
+export type StoredType = Pick<EntityTypeState, "name" | "store" | "keys" | "reads">;
+
 /** Whether a request has had no effect, and can succeed later. */
-export function isTransient({ store }: EntityTypeState, error: unknown): boolean {
+export function isTransient({ store }: StoredType, error: unknown): boolean {
   return store.state.is !== "closed" && (isRetryable(error) || hasCode(error, "TIMEOUT", "LEASE_NOT_FOUND"));
 }
 
@@ -21,14 +24,14 @@ export function isOutage(state: EntityTypeState, error: unknown): boolean {
 }
 
 /** Names the entity in an error of the store. */
-export function storeError({ name }: EntityTypeState, subject: string, error: unknown): unknown {
+export function storeError({ name }: StoredType, subject: string, error: unknown): unknown {
   const grants = `; the role must read and write entity/${name}//, session/ and the task types that it uses, and read txn/`;
   return withSubject(subject, error, hasCode(error, "PERMISSION_DENIED") ? grants : "");
 }
 
 /** A shared read, which is repeated through an outage. */
 export async function readPatiently(
-  state: EntityTypeState,
+  state: StoredType,
   ops: readonly RequestOp[],
   ctx: OperationContext,
 ): Promise<Found> {
@@ -46,11 +49,7 @@ export async function readPatiently(
  * Reads a record, after any prepared transaction that writes it has ended.
  * @throws QuorateError `CONFLICT` if the transaction stays in doubt
  */
-export async function readRecord(
-  state: EntityTypeState,
-  key: string,
-  ctx: OperationContext,
-): Promise<KeyValue | undefined> {
+export async function readRecord(state: StoredType, key: string, ctx: OperationContext): Promise<KeyValue | undefined> {
   const stateKey = state.keys.state(key);
   let backoff: Backoff | undefined;
   for (let attempt = 1; ; attempt++) {

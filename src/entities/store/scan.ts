@@ -4,13 +4,12 @@ import { closedSince, listAndWatch } from "../../client/kv/list-and-watch.ts";
 import { prefixRange } from "../../client/kv/requests.ts";
 import { scanValues } from "../../client/kv/value-scan.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import { readPatiently } from "./read.ts";
+import { readPatiently, type StoredType } from "./read.ts";
 import { refuseIfSpread } from "./snapshot.ts";
-import type { EntityTypeState } from "./type-state.ts";
 
 /** Yields the records in the order of their escaped keys. Each page is read at the latest revision. */
 export async function* listRecords(
-  state: EntityTypeState,
+  state: StoredType,
   prefix: string,
   ctx: OperationContext,
 ): AsyncGenerator<{ readonly key: string; readonly value: ByteString }, void, undefined> {
@@ -25,7 +24,7 @@ export async function* listRecords(
 
 /** Yields the record at once, and then the latest after each change, until `signal` is aborted or the client closes. */
 export async function* watchRecord(
-  state: EntityTypeState,
+  state: StoredType,
   key: string,
   subject: string,
   signal: AbortSignal,

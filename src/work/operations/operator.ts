@@ -10,6 +10,8 @@ export interface Operator {
   readonly call: CallOptions;
   /** The codec whose keys decrypt what the operator sees. Those of the client never do. */
   readonly keys?: Codec<unknown> | undefined;
+  /** Lets the checks of one request share their lists of task types and queues. */
+  readonly names?: Map<"task" | "queue", Promise<readonly string[]>>;
 }
 
 /** The part of `Quorate` that operations use. */

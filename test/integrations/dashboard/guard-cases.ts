@@ -146,6 +146,12 @@ const KEY = {
   hash: "keys?key=$",
 } satisfies Partial<GuardCase>;
 
+const count = (q: Quorate, type: string) =>
+  q.entities
+    .define(type, { initial: () => 0, methods: { add: (entity) => ++entity.state } })
+    .get("1")
+    .add();
+
 async function shownKey(call: Call, key: string) {
   return { key, revision: (await call("getKey", { key, revision: 0 })).revision };
 }
@@ -356,6 +362,14 @@ export const CASES: Readonly<Record<string, GuardCase>> = {
     asks: false,
   },
   "Delete, of a key": { ...KEY, route: "deleteKey", show: shownKey, button: "Delete" },
+  "Erase, of an entity": {
+    route: "eraseEntity",
+    arrange: count,
+    interfere: count,
+    show: async (call, type) => ({ type, key: "1", revision: (await call("getEntity", { type, key: "1" })).revision }),
+    hash: "entities?type=$&key=1",
+    button: "Erase",
+  },
   "Retry, of a saga that is stuck again": {
     route: "retrySaga",
     arrange: async (q, type, stack) => {

@@ -1,5 +1,6 @@
 import type { ReactNode } from "react";
 import { ClusterPage } from "./cluster.tsx";
+import { EntitiesPage } from "./entities.tsx";
 import { KeysPage } from "./keys.tsx";
 import { ElectionsPage, LocksPage } from "./locks.tsx";
 import { OverviewPage } from "./overview.tsx";
@@ -32,6 +33,7 @@ export const PAGES: readonly PageEntry[] = [
   { path: "workers", title: "Workers", group: "Work", Page: WorkersPage },
   { path: "cluster", title: "Cluster", group: "Store", Page: ClusterPage },
   { path: "keys", title: "Keys", group: "Store", Page: KeysPage },
+  { path: "entities", title: "Entities", group: "Store", Page: EntitiesPage },
   { path: "locks", title: "Locks", group: "Coordination", Page: LocksPage },
   { path: "elections", title: "Elections", group: "Coordination", Page: ElectionsPage },
   { path: "partitions", title: "Partitions", group: "Coordination", Page: PartitionsPage },

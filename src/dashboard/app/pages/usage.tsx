@@ -21,6 +21,7 @@ import {
   useLive,
 } from "../components/index.ts";
 import { MembersStat } from "./cluster.tsx";
+import { FailedMessages } from "./entities.tsx";
 import { OutcomeChart } from "./outcomes.tsx";
 import { failingParticipants, Health } from "./services.tsx";
 
@@ -53,7 +54,7 @@ export function UsageStats({
   cluster: ClusterView | undefined;
   work: Overview | undefined;
 }): ReactNode {
-  const { services, elections, locks, partitions, transactions } = usage;
+  const { services, elections, locks, partitions, transactions, entities } = usage;
   return (
     <Stats>
       {cluster && cluster.database === undefined && <MembersStat cluster={cluster} />}
@@ -81,6 +82,7 @@ export function UsageStats({
           tone={partitions.unowned > 0 ? "warn" : undefined}
         />
       )}
+      {entities && <Stat label="Entity types" value={formatBounded(entities.count, entities.isLowerBound)} />}
       {transactions && (
         <Stat
           label="Transactions"
@@ -100,7 +102,7 @@ export function UsageStats({
 }
 
 export function UsageCards({
-  usage: { services, elections, locks, partitions, transactions, sagas },
+  usage: { services, elections, locks, partitions, transactions, sagas, entities },
 }: {
   usage: Usage;
 }): ReactNode {
@@ -114,7 +116,7 @@ export function UsageCards({
           actions={<a href={href("transactions")}>By participant</a>}
         />
       )}
-      {(services || elections || locks || partitions || sagas) && (
+      {(services || elections || locks || partitions || sagas || entities) && (
         <div className="columns usage">
           <Summary
             title="Services"
@@ -124,6 +126,16 @@ export function UsageCards({
               { header: "Service", cell: ({ name }) => <a href={href("services", { name })}>{name}</a> },
               { header: "Health", cell: (row) => <Health {...row} isFailing={failing.has(row.name)} /> },
               { header: "Up", numeric: true, cell: ({ up, instances }) => `${up} of ${instances}` },
+            ]}
+          />
+          <Summary
+            title="Entities"
+            page="entities"
+            section={entities}
+            columns={[
+              { header: "Type", cell: ({ name }) => <a href={href("entities", { type: name })}>{name}</a> },
+              { header: "Entities", numeric: true, cell: (row) => formatBounded(row.count, row.isLowerBound) },
+              { header: "Failed messages", numeric: true, cell: ({ work }) => <FailedMessages work={work} /> },
             ]}
           />
           <Summary
@@ -233,8 +245,8 @@ export function Unused({ cluster, unusedAt }: { cluster: ClusterView | undefined
     return (
       <Card title="Nothing is running" padded>
         <div className="unused">
-          This store has data, but no tasks, queues, services, locks, elections, partitions, transactions or sagas. See
-          its <a href={href("keys")}>keys</a>, <a href={href("topics")}>topics</a> or{" "}
+          This store has data, but no tasks, queues, entities, services, locks, elections, partitions, transactions or
+          sagas. See its <a href={href("keys")}>keys</a>, <a href={href("topics")}>topics</a> or{" "}
           <a href={href("schedules")}>schedules</a>.
         </div>
       </Card>

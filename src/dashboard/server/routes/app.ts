@@ -1,4 +1,5 @@
 export * from "./cluster.ts";
+export * from "./entities.ts";
 export * from "./keys.ts";
 export * from "./locks.ts";
 export { cancelSaga, retrySaga } from "./saga-repairs.ts";

@@ -3,6 +3,7 @@ import { hasCode } from "../../../client/context/operation-context.ts";
 import { surveyOwnership } from "../../../client/coordination/partitions/ownership.ts";
 import { listNames } from "../../../client/kv/list-names.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../client/kv/multi-read.ts";
+import { type EntityTypeRow, entityTypeRow, listEntityTypes } from "../../../entities/operations.ts";
 import { type Outcomes, readOutcomes } from "../../../incidents/outcomes.ts";
 import { surveyServices } from "../../../incidents/service-survey.ts";
 import { findStuckSagas } from "../../../incidents/stuck-sagas.ts";
@@ -44,21 +45,24 @@ export interface Usage {
   readonly partitions: (Section<PartitionsView> & { readonly total: number; readonly unowned: number }) | null;
   readonly transactions: Outcomes | null;
   readonly sagas: Section<SagaSummary> | null;
+  readonly entities: Section<EntityTypeRow> | null;
 }
 
 const ROWS = 5;
+const MAX_ENTITY_REQUESTS = 20;
 const MAX_SAGA_KEYS = 2_000;
 
 export async function readUsage(context: Context): Promise<Usage> {
-  const [services, elections, locks, partitions, transactions, sagas] = await Promise.all([
+  const [services, elections, locks, partitions, transactions, sagas, entities] = await Promise.all([
     readServices(context).catch(nullIfDenied),
     readHolders(["election"], context),
     readHolders(["lock", "rw", "semaphore"], context),
     readPartitions(context),
     readTransactions(context).catch(nullIfDenied),
     readSagas(context),
+    readEntities(context).catch(nullIfDenied),
   ]);
-  return { services, elections, locks, partitions, transactions, sagas };
+  return { services, elections, locks, partitions, transactions, sagas, entities };
 }
 
 export function nullIfDenied(error: unknown): null {
@@ -110,6 +114,14 @@ async function readPartitions({ q, call }: Context): Promise<Usage["partitions"]
     total: sets.reduce((sum, { count }) => sum + count, 0),
     unowned: sets.reduce((sum, { unowned }) => sum + unowned, 0),
   };
+}
+
+async function readEntities(context: Context): Promise<Usage["entities"]> {
+  const limits = { maxRequests: MAX_ENTITY_REQUESTS, withMessages: false };
+  const { names, isTruncated } = await listEntityTypes(context, limits);
+  if (names.length === 0) return null;
+  const rows = await Promise.all(names.slice(0, ROWS).map((name) => entityTypeRow(name, context)));
+  return { rows, count: names.length, isLowerBound: isTruncated };
 }
 
 async function readSagas(context: Context): Promise<Usage["sagas"]> {

@@ -5,7 +5,20 @@ export interface Remark {
   /** With `kind`, it identifies the remark among those of its check, from one request to the next. */
   readonly subject: string;
   /** Set for work, where one subject can have several. Scripts see these names. */
-  readonly kind?: "postponed" | "failedCleanup" | "noWorker" | "overdue" | "inbox" | "failed" | "paused" | "running";
+  readonly kind?:
+    | "postponed"
+    | "failedCleanup"
+    | "noWorker"
+    | "overdue"
+    | "inbox"
+    | "failed"
+    | "paused"
+    | "running"
+    | "overdueAlarm"
+    | "failingAlarm"
+    | "overdueMessage"
+    | "failingMessage"
+    | "failedMessage";
   /** Completes a sentence that starts with the subject. */
   readonly problem: string;
   /** The number of tasks, messages, schedules, rows or failures. `problem` says if it is a lower bound. */

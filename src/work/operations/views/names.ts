@@ -9,7 +9,13 @@ export const MAX_NAMES = 1_000;
 /** Leaves the connection free for the requests of other operators. */
 const CONCURRENCY = 50;
 
-export async function namesOf(kind: "task" | "queue", { q, call }: Operator): Promise<readonly string[]> {
+export function namesOf(kind: "task" | "queue", operator: Operator): Promise<readonly string[]> {
+  const names = operator.names?.get(kind) ?? readNames(kind, operator);
+  operator.names?.set(kind, names);
+  return names;
+}
+
+async function readNames(kind: "task" | "queue", { q, call }: Operator): Promise<readonly string[]> {
   if (kind === "queue") return await q.queueNames(call);
   const first = async (all: AsyncIterable<string>): Promise<string[]> => {
     const names: string[] = [];
