@@ -15,9 +15,12 @@ const keys = encrypted({ keys: [{ id: "k1", secret: new Uint8Array(32).fill(7) }
 
 function scenario(title, body, options = {}) {
   test(title, async (t) => {
-    const { run, connect } = setUp();
+    const { world, connect } = setUp();
     const [{ q, store }, viewer] = [connect(options), connect()];
-    viewer.store.clusterStatus = async () => ({ leader: "a", members: [{ id: "a", error: null, status: {} }] });
+    viewer.store.clusterStatus = async () => ({
+      leader: "a",
+      members: [{ id: "a", error: null, status: { errors: [] } }],
+    });
     const context = { q: viewer.q, call: { signal: new AbortController().signal, timeoutMs: 10_000 } };
     const sleep = (ms) => new Promise((resolve) => store.clock.after(ms, resolve));
     const report = async (given = {}) =>
@@ -27,7 +30,7 @@ function scenario(title, body, options = {}) {
         ),
         ...(unknown === null ? [] : [unknown]),
       ]);
-    await run(body({ t, q, context, sleep, report }));
+    await world.runUntil(body({ t, q, context, sleep, report }), 6 * HOUR);
   });
 }
 
@@ -66,7 +69,7 @@ scenario("a wake-up that is delayed, early or left over is no incident", async (
   assert.deepEqual(await report(), ["Entity type lot|overdueAlarm|1|distant|no process has called start()"]);
 });
 
-scenario("a failing alarm is found among many others without a scan", async ({ t, q, context, sleep, report }) => {
+scenario("a failing alarm is found among many others without a scan", async ({ q, context, sleep, report }) => {
   const { lots, faults } = defineShop(q);
   await Promise.all(Array.from({ length: 300 }, (_, at) => lots.get(`${at}`).arm(HOUR)));
   await lots.get("bad").arm(1_000);
@@ -74,11 +77,11 @@ scenario("a failing alarm is found among many others without a scan", async ({ t
   await using _worker = lots.start();
   await sleep(10 * MINUTE);
   await lots.erase("erased");
-  const read = countKeysRead(t, context.q.store);
+  const read = countKeysRead(context.q.store);
   const [only, ...others] = await report();
   assert.match(only, /^Entity type lot\|failingAlarm\|1\|bad\|.*"close", which failed with Error: <i>no<\/i> winner$/);
   assert.deepEqual(others, []);
-  assert.ok(read() < 100, `${read()} keys`);
+  assert.ok(read.keys < 100, `${read.keys} keys`);
   faults.closeThrows = false;
   await sleep(6 * MINUTE);
   assert.deepEqual(await report(), []);
@@ -157,7 +160,7 @@ scenario(
     const { rows } = await listEntities.run({ type: "lot" }, context);
     assert.ok(rows.every(({ preview }) => preview.endsWith("é…")));
   },
-  { classes: [Money] },
+  { classes: { Money } },
 );
 
 scenario("a list has pages, a search by key, and survives a damaged record", async ({ q, context }) => {

@@ -41,6 +41,13 @@ export interface EntityTypes {
   readonly isTruncated: boolean;
 }
 
+export interface TypeSearch {
+  /** Limits the search among an application's own keys; default: none. */
+  readonly maxRequests?: number;
+  /** Whether to find the types that have messages, but no entity yet; default true. */
+  readonly withMessages?: boolean;
+}
+
 const ROOT = "entity/";
 const STATES = "state/";
 const RECORD = /^\{"format":\d+,"now":\d.*\}\n/s;
@@ -49,13 +56,9 @@ const DIGEST = /^[\da-f]{32}$/;
 const SAMPLE = 3;
 const PAGE_KEYS = 200;
 
-/**
- * @param maxRequests limits the search among an application's own keys
- * @param withMessages whether to find the types that have messages, but no entity yet
- */
 export async function listEntityTypes(
   operator: Operator,
-  { maxRequests = Number.POSITIVE_INFINITY, withMessages = true } = {},
+  { maxRequests = Number.POSITIVE_INFINITY, withMessages = true }: TypeSearch = {},
 ): Promise<EntityTypes> {
   const stored = await namesWithStates(operator, maxRequests).catch(async (error: unknown) => {
     if (!hasCode(error, "PERMISSION_DENIED")) throw error;
