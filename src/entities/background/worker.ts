@@ -129,6 +129,6 @@ export class EntityWorker implements AsyncDisposable {
 }
 
 function hiddenFailure(subject: string): QuorateError {
-  const message = `${subject}: an alarm has failed, and its error is encrypted: call a method of the entity to see it`;
+  const message = `${subject}: an alarm has failed, and its error is encrypted: quorate entity get shows it`;
   return new QuorateError("ALARM_FAILED", GrpcStatus.failedPrecondition, message);
 }

@@ -161,7 +161,7 @@ async function withDueAlarms(
   return wakes.filter((_, at) => isDue[at]);
 }
 
-/** Returns the key of the entity that a wake-up or message is for, unless it is encrypted. */
+/** Returns the key of the entity that a wake-up or message is for. That of a message can be encrypted. */
 function keyOf({ input }: TaskPageEntry): string | undefined {
   const { key } = Object(input) as { readonly key?: unknown };
   return typeof key === "string" && key !== "" ? key : undefined;

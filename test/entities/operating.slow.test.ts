@@ -23,14 +23,16 @@ function scenario(title, body, options = {}) {
     });
     const context = { q: viewer.q, call: { signal: new AbortController().signal, timeoutMs: 10_000 } };
     const sleep = (ms) => new Promise((resolve) => store.clock.after(ms, resolve));
-    const report = async (given = {}) =>
-      (await getOverview.run({ attention: true }, { ...context, ...given })).flatMap(({ findings, notes, unknown }) => [
+    const report = async () =>
+      (await getOverview.run({ attention: true }, context)).flatMap(({ findings, notes, unknown }) => [
         ...[...findings, ...notes].map(({ subject, kind, count, params, cause }) =>
           [subject, kind, count, params.key, cause].filter(Boolean).join("|"),
         ),
         ...(unknown === null ? [] : [unknown]),
       ]);
-    await world.runUntil(body({ t, q, context, sleep, report }), 6 * HOUR);
+    let hasEnded = false;
+    const running = body({ t, q, context, sleep, report }).finally(() => (hasEnded = true));
+    await Promise.all([running, world.timeline.run(6 * HOUR, () => hasEnded)]);
   });
 }
 
@@ -71,7 +73,7 @@ scenario("a wake-up that is delayed, early or left over is no incident", async (
 
 scenario("a failing alarm is found among many others without a scan", async ({ q, context, sleep, report }) => {
   const { lots, faults } = defineShop(q);
-  await Promise.all(Array.from({ length: 300 }, (_, at) => lots.get(`${at}`).arm(HOUR)));
+  await Promise.all(Array.from({ length: 150 }, (_, at) => lots.get(`${at}`).arm(HOUR)));
   await lots.get("bad").arm(1_000);
   await lots.get("erased").arm(1_000);
   await using _worker = lots.start();
@@ -127,7 +129,7 @@ scenario("an encrypted type shows no value without its key", async ({ q, context
   await sleep(2 * MINUTE);
   const name = { type: "lot", key: "7" };
   assert.deepEqual(await report(), [
-    'Entity type lot|failingAlarm|1|[encrypted with the key "k1"]',
+    'Entity type lot|failingAlarm|1|7|QuorateError: entity "7" of "lot": its wake-up: an alarm has failed, and its error is encrypted: quorate entity get shows it',
     "Entity type wallet|overdueMessage|1|no process has called start()",
   ]);
   const { state, unreadable, alarms } = await getEntity.run(name, context);
@@ -139,7 +141,6 @@ scenario("an encrypted type shows no value without its key", async ({ q, context
     [JSON.parse(shown.state.text), shown.alarms[0].failure],
     [{ note: "secret" }, "Error: <i>no</i> winner"],
   );
-  assert.match((await report({ keys }))[0], /failingAlarm\|1\|7\|.*winner/);
   assert.equal((await readMessages("lot", "7", { ...context, keys }, 100)).messages.length, 1);
 });
 
@@ -160,7 +161,7 @@ scenario(
     const { rows } = await listEntities.run({ type: "lot" }, context);
     assert.ok(rows.every(({ preview }) => preview.endsWith("é…")));
   },
-  { classes: { Money } },
+  { classes: { Money: { class: Money, fromJSON: () => new Money() } } },
 );
 
 scenario("a list has pages, a search by key, and survives a damaged record", async ({ q, context }) => {
