@@ -82,7 +82,7 @@ scenario("a cut-off member is reported, and what cannot be read is unknown", asy
   const denied = new QuorateError("PERMISSION_DENIED", GrpcStatus.permissionDenied, "not this key");
   let respond = () => Promise.reject(denied);
   for (const method of ["range", "txn"]) t.mock.method(store, method, () => respond());
-  assert.match(await report(), /^Member c reports no leader.*if it lasts(\n\S+ denied){9}$/);
+  assert.match(await report(), /^Member c reports no leader.*if it lasts(\n\S+ denied){10}$/);
   respond = () => new Promise(() => undefined);
   assert.equal((await report()).match(/ unknown: the store did not respond in 5 s/g).length, 10);
 });
