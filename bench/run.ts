@@ -15,6 +15,7 @@ const programs = [
   "postgres",
   "steps",
   "workflows",
+  "entities",
   "features",
   "coordination",
   "scale-out",

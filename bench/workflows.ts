@@ -12,6 +12,7 @@ import { exitWithUsageError, parseIntegerOption } from "./command-line.ts";
 import { describeEnvironment } from "./environment.ts";
 import { runInNamespace } from "./namespace.ts";
 import { createProject } from "./project.ts";
+import { RESTATE } from "./restate.ts";
 import {
   CALLERS_FILE,
   type Load,
@@ -22,8 +23,6 @@ import {
   type Subject,
 } from "./workflows/plan.ts";
 
-/** Not in bench/package.json, because the server is large and no other benchmark needs it. */
-const RESTATE = ["@restatedev/restate-sdk@1.18.4", `@restatedev/restate-server-linux-${process.arch}@1.8.1`];
 const NAMES = SUBJECTS.map(({ name }) => name).join(",");
 
 const { values } = parseArgs({

@@ -1,14 +1,11 @@
 /** Registers the workflows with each engine. A process loads only the library that it measures. */
 import { once } from "node:events";
-import { Agent, request } from "node:http";
 import { createServer } from "node:http2";
-import { setTimeout as delay } from "node:timers/promises";
+import { importPeer, post, untilUp } from "../peers.ts";
 import { defineWorkflows, type Flow, type Input, increment, type Result, type WorkflowName } from "./definitions.ts";
 import { httpUrl, type Ports, postgresUrl, routeTo, type Subject } from "./plan.ts";
 
 const CONCURRENCY = 128;
-const CONNECT_ATTEMPTS = 300;
-const CONNECT_INTERVAL_MS = 200;
 const RECEIVE_TIMEOUT_SECONDS = 120;
 /** With DBOS's default of a second, its queue would only measure that interval. */
 const DBOS_POLL_MS = 10;
@@ -105,39 +102,18 @@ async function restate(ports: Ports): Promise<Engine> {
   );
   const handler = sdk.createEndpointHandler({ services: [child, ...Object.values(workflows)] });
   await once(createServer({ maxSessionMemory: 100 }, handler).listen(ports.handlers, "127.0.0.1"), "listening");
-  const agent = new Agent({ keepAlive: true });
   const ingress = httpUrl(routeTo(ports, "client"));
-  await untilUp(() => post(agent, `${httpUrl(ports.admin)}/deployments`, { uri: httpUrl(routeTo(ports, "handlers")) }));
-  await untilUp(() => post(agent, `${ingress}/child/run`, { n: 0 }));
+  await untilUp(() => post(`${httpUrl(ports.admin)}/deployments`, { uri: httpUrl(routeTo(ports, "handlers")) }));
+  await untilUp(() => post(`${ingress}/child/run`, { n: 0 }));
   return {
-    run: (name, input) => post<Result>(agent, `${ingress}/${name}/${input.id}/run`, input),
-    send: (id) => post(agent, `${ingress}/wait/${id}/go`, 1),
-    request: (id, n) => post(agent, `${ingress}/requests/${id}/ask`, n),
+    run: (name, input) => post<Result>(`${ingress}/${name}/${input.id}/run`, input),
+    send: (id) => post(`${ingress}/wait/${id}/go`, 1),
+    request: (id, n) => post(`${ingress}/requests/${id}/ask`, n),
     async commits() {
       const metrics = await (await fetch(`${httpUrl(ports.peer)}/metrics`)).text();
       return Number(/wal_synced\w*\{[^}]*db="log-server"[^}]*\} (\d+)/.exec(metrics)?.[1]);
     },
   };
-}
-
-function post<T>(agent: Agent, url: string, body: unknown): Promise<T> {
-  return new Promise((resolve, reject) => {
-    const call = request(
-      url,
-      { method: "POST", agent, headers: { "content-type": "application/json" } },
-      (response) => {
-        let text = "";
-        response.on("data", (data) => {
-          text += data;
-        });
-        response.on("end", () => {
-          if ((response.statusCode ?? 500) < 300) resolve(text && JSON.parse(text));
-          else reject(new Error(`${url} responded with ${response.statusCode}: ${text}`));
-        });
-      },
-    );
-    call.on("error", reject).end(JSON.stringify(body));
-  });
 }
 
 type DbosWorkflow = (input: Input) => Promise<Result>;
@@ -200,20 +176,4 @@ async function dbos(ports: Ports, { isInCaller }: Subject): Promise<Engine> {
     send: (id) => DBOS.send(id, 1, "go"),
     commits: async () => Number((await pool.query("SELECT pg_snapshot_xmax(pg_current_snapshot()) AS id")).rows[0].id),
   };
-}
-
-/** The peers are installed only in the benchmark's project, so the compiler cannot see their types. */
-function importPeer<Library>(name: string): Promise<Library> {
-  return import(name);
-}
-
-async function untilUp<T>(connect: () => Promise<T>): Promise<T> {
-  for (let attempt = 1; ; attempt++) {
-    try {
-      return await connect();
-    } catch (error) {
-      if (attempt === CONNECT_ATTEMPTS) throw error;
-    }
-    await delay(CONNECT_INTERVAL_MS);
-  }
 }

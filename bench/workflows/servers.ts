@@ -1,9 +1,8 @@
 /** Starts a subject's server, with fsync. The server is stopped when this process exits. */
 import type { ChildProcess } from "node:child_process";
-import { writeFileSync } from "node:fs";
-import { join } from "node:path";
 import { type Command, launch, memberCommand, postgresCommand } from "../local-servers.ts";
 import { requireOnlyLoopback } from "../namespace.ts";
+import { restateCommand } from "../restate.ts";
 import { httpUrl, type Ports, routeTo, type Subject } from "./plan.ts";
 
 interface Setup {
@@ -22,25 +21,7 @@ function member({ project, ports }: Setup): Command {
 
 function restate({ project, directory, ports }: Setup): Command {
   requireOnlyLoopback("Restate", "workflows");
-  const listener = (port: number): string =>
-    `bind-address = "127.0.0.1:${port}"\nadvertised-address = "${httpUrl(port)}/"`;
-  const config = [
-    "disable-telemetry = true",
-    'listen-mode = "tcp"',
-    'bind-ip = "127.0.0.1"',
-    'advertised-host = "127.0.0.1"',
-    'log-filter = "error"',
-    "default-num-partitions = 1",
-    listener(ports.peer),
-    "[ingress]",
-    listener(ports.client),
-    "[admin]",
-    "disable-web-ui = true",
-    listener(ports.admin),
-  ];
-  writeFileSync(join(directory, "restate.toml"), config.join("\n"));
-  const program = join(project, `node_modules/@restatedev/restate-server-linux-${process.arch}/bin/restate-server`);
-  return { program, args: ["--config-file", "restate.toml"] };
+  return restateCommand(project, directory, ports);
 }
 
 function postgres({ directory, ports }: Setup): Command {
