@@ -64,7 +64,7 @@ export async function commit(
   onSend();
   try {
     // With a context in place of the caller, the key's next calls could start before this write has been settled.
-    return await batcher.add({ request, wakeKeys, caller });
+    return await batcher.add({ request, wakeKeys, caller, isDeferred: true });
   } catch (error) {
     if (!hasCode(error, "LEASE_NOT_FOUND")) throw error;
     retireLeases?.();

@@ -40,10 +40,13 @@ export class SharedReads {
     this.#keys = keys;
   }
 
-  /** The request is sent after this call, so its result is not stale. */
+  /**
+   * The request is sent after this call, so its result is not stale.
+   * @param ops those for a single key have no options
+   */
   read(ops: readonly RequestOp[]): Promise<Found> {
     return new Promise((resolve, reject) => {
-      if (this.#waiting.push({ ops, resolve, reject }) === 1) this.#store.clock.afterEvent(() => this.#flush());
+      if (this.#waiting.push({ ops, resolve, reject }) === 1) this.#store.clock.soon(() => this.#flush());
     });
   }
 
@@ -54,21 +57,27 @@ export class SharedReads {
   async #send(): Promise<void> {
     const keys = this.#keys;
     const success = [getOp(keys.format), getOp(keys.layout)];
-    let count = 0;
+    const positions = new Map<ByteString, number>();
+    // The callers of a busy key share one copy of its value.
+    const positionOf = (op: RequestOp): number => {
+      if (op.type !== "range" || op.request.rangeEnd !== "") return success.push(op) - 1;
+      const position = positions.get(op.request.key) ?? success.push(op) - 1;
+      positions.set(op.request.key, position);
+      return position;
+    };
+    const wanted: number[][] = [];
     for (const { ops } of this.#waiting) {
-      if (count > 0 && success.length + ops.length > MAX_TXN_OPS) break;
-      success.push(...ops);
-      count += 1;
+      if (wanted.length > 0 && success.length + ops.length > MAX_TXN_OPS) break;
+      wanted.push(ops.map(positionOf));
     }
-    const parts = this.#waiting.splice(0, count);
+    const parts = this.#waiting.splice(0, wanted.length);
     this.#inFlight += 1;
     try {
       const { responses, header } = await this.#store.txn({ compare: [], success, failure: [] });
-      let at = 0;
-      const next = (): readonly KeyValue[] => rangeAt(responses, at++).kvs;
-      const [format, isSpread] = [next()[0]?.value, next().length > 0];
-      for (const { ops, resolve } of parts)
-        resolve({ kvs: ops.map(next), revision: header.revision, format, isSpread });
+      const kvsAt = (at: number): readonly KeyValue[] => rangeAt(responses, at).kvs;
+      const [format, isSpread] = [kvsAt(0)[0]?.value, kvsAt(1).length > 0];
+      for (const [at, { resolve }] of parts.entries())
+        resolve({ kvs: wanted[at]?.map(kvsAt) ?? [], revision: header.revision, format, isSpread });
     } catch (error) {
       for (const { reject } of parts) reject(error);
     }
