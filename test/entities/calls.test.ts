@@ -53,6 +53,64 @@ test("neither a result nor an error comes from a stale cache", async () => {
   }
 });
 
+test("reads of one key share one copy of its record, and calls of separate events share a request", async () => {
+  const { run, connect } = setUp();
+  const { q, requests } = connect();
+  const wallets = defineWallets(q);
+  await run(Promise.all([wallets.get("ada").set(1), wallets.get("bob").set(2)]));
+  requests.length = 0;
+  const names = Array.from({ length: 200 }, (_, at) => ["ada", "bob"][at % 2]);
+  const states = await run(Promise.all(names.map((name) => wallets.read(name))));
+  assert.deepEqual(
+    states,
+    names.map((name) => ({ cents: name === "ada" ? 1 : 2 })),
+  );
+  assert.equal(requests.length, 1);
+  assert.equal(requests[0].success.filter(({ request }) => request.key === "entity/wallet//state/ada").length, 1);
+  const later = async () => {
+    for (let wait = 0; wait < 50; wait++) await undefined;
+    await wallets.get("bob").deposit(1);
+  };
+  await run(Promise.all([wallets.get("ada").deposit(1), later()]));
+  assert.equal(requests.length, 2);
+});
+
+test("four clients that keep calling one key all make progress, with under two writes for each call", async () => {
+  const { world, run, connect } = setUp();
+  const clients = Array.from({ length: 4 }, () => connect());
+  for (const { q, store, requests } of clients) {
+    store.faults.latencyMs = () => 0.3 + (0.4 * store.random.uint32()) / 2 ** 32;
+    await run(defineWallets(q).get("hot").set(0));
+    requests.length = 0;
+  }
+  let isBusy = true;
+  const streams = clients.map(async ({ q }) => {
+    let count = 0;
+    for (const wallet = defineWallets(q).get("hot"); isBusy; count++) await wallet.deposit(1);
+    return count;
+  });
+  await world.advance(400);
+  isBusy = false;
+  const counts = await run(Promise.all(streams));
+  const total = counts.reduce((sum, count) => sum + count);
+  const requests = clients.flatMap((client) => client.requests);
+  assert.ok(Math.min(...counts) > total / 10, `${counts}`);
+  assert.ok(writesIn(requests).length < 2 * total && requests.length < 2.3 * total, `${requests.length} for ${total}`);
+  assert.deepEqual(await run(defineWallets(clients[0].q).read("hot")), { cents: total });
+});
+
+test("callers that have given up leave room in a key's queue", async () => {
+  const { run, connect, refusal } = setUp();
+  const wallets = defineWallets(connect().q);
+  const stop = new AbortController();
+  const left = wallets.get("hot", { signal: stop.signal }).deposit(1_000);
+  const waiting = Array.from({ length: 9_999 }, () => wallets.get("hot").balance());
+  stop.abort();
+  const last = wallets.get("hot").deposit(1);
+  await refusal(left, "ABORTED");
+  assert.equal((await run(Promise.all([...waiting, last]))).at(-1), 1);
+});
+
 test("a distant client gets its calls in beside a stream of near ones, and no update is lost", async () => {
   const { world, run, connect } = setUp();
   const [near, far] = [connect(), connect()];

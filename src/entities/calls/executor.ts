@@ -48,7 +48,6 @@ export class Executor {
       // The calls of one key come from many requests, so none may see another's async context.
       this.#store.clock.afterEvent(() => void withoutContext(() => this.#drain(key, stateKey, created)));
     }
-    if (queue.length >= MAX_WAITING_CALLS) queue.splice(0, queue.length, ...queue.filter((call) => !call.ctx.isDone));
     if (queue.length >= MAX_WAITING_CALLS) return Promise.reject(queueFull(ctx.what));
     const { promise, resolve, reject } = Promise.withResolvers<Reply>();
     const fail = (error: unknown): void =>
@@ -65,13 +64,17 @@ export class Executor {
       pendingId: undefined,
       queuedAt: type.state.telemetry.queuedAt(),
     };
-    ctx.onEnd((reason) => reject(call.isSent ? outcomeUnknown(ctx.what, reason) : reason));
     queue.push(call);
+    ctx.onEnd((reason) => {
+      withdraw(queue, call);
+      reject(call.isSent ? outcomeUnknown(ctx.what, reason) : reason);
+    });
     if (findId !== undefined) call.pendingId = addId(call, findId, queue);
     return promise;
   }
 
   async #drain(key: string, stateKey: ByteString, queue: WaitingCall[]): Promise<void> {
+    let isNext = false;
     for (let [first] = queue; first !== undefined; [first] = queue) {
       if (first.pendingId !== undefined) {
         await first.pendingId;
@@ -79,7 +82,8 @@ export class Executor {
       }
       const calls = queue.splice(0, turnLength(queue, first));
       first.type.state.telemetry.noteTurn(calls);
-      queue.unshift(...(await new Turn(first.type, key, calls, this.memory).run()));
+      queue.unshift(...(await new Turn(first.type, key, calls, this.memory, isNext).run()));
+      isNext = true;
       // Callers that have just got their replies can join the next turn.
       await this.#endOfIteration();
     }

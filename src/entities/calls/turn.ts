@@ -85,11 +85,22 @@ export class Turn implements Caller {
   /** The cluster generation to which the snapshot belongs. */
   #generation: number;
   #conflicts = 0;
+  /** How long the last write took that ended in a conflict. */
+  #lostWriteMs = 0;
   #blocks = 0;
   #backoff: Backoff | undefined;
 
-  /** @param type that of one of the calls. All have the same name and codec. */
-  constructor(type: EntityTypeContext, key: string, calls: readonly WaitingCall[], memory: TurnMemory) {
+  /**
+   * @param type that of one of the calls. All have the same name and codec.
+   * @param isNext whether a turn of the key has just ended, so that the cache is probably current even if others write the key
+   */
+  constructor(
+    type: EntityTypeContext,
+    key: string,
+    calls: readonly WaitingCall[],
+    memory: TurnMemory,
+    isNext: boolean,
+  ) {
     this.#type = type;
     this.#key = key;
     this.#stateKey = type.state.keys.state(key);
@@ -100,7 +111,7 @@ export class Turn implements Caller {
     this.#startedAt = type.store.clock.now();
     this.#generation = clusterGeneration(type.store);
     this.#cached = memory.cache.take(this.#stateKey);
-    if (this.#cached?.isShared === false && this.#cached.generation === this.#generation)
+    if (this.#cached?.generation === this.#generation && (isNext || !this.#cached.isShared))
       this.#snapshot = assumedSnapshot(this.#cached);
   }
 
@@ -147,7 +158,7 @@ export class Turn implements Caller {
       return this.#reply(snapshot.record, draft, outcomes);
     }
     if (snapshot.lock !== undefined) return await this.#waitForLock(snapshot);
-    const pauseMs = this.#claim.pauseFor(snapshot.claim);
+    const pauseMs = this.#claim.pauseFor(snapshot.claim, this.#lostWriteMs);
     if (pauseMs > 0) return await this.#readAgainAfter(pauseMs, "claim");
     if (this.#marks !== undefined) this.#type.checkMarks(this.#marks);
     let value: ByteString | null | undefined = isDoubted ? snapshot.record?.value : undefined;
@@ -185,6 +196,8 @@ export class Turn implements Caller {
     };
     const preparing = this.#type.beforeWrite();
     if (preparing !== undefined) await preparing;
+    const { clock } = this.#type.store;
+    const sentAt = clock.now();
     let written: WriteResult;
     try {
       const write = { stateKey, claimKey, snapshot, receiptKeys, taskClaims, draft, value, failure };
@@ -203,6 +216,7 @@ export class Turn implements Caller {
     markSent(false);
     const lost = written.responses === null ? [] : withLostClaims(sent, written.responses.slice(reads.length));
     if (lost.length > 0) this.#rejectFenced(lost);
+    this.#lostWriteMs = clock.now() - sentAt;
     this.#afterConflict(written, reads.length, claims);
     return null;
   }

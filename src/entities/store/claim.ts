@@ -13,6 +13,10 @@ import type { EntityTypeState } from "./type-state.ts";
 export const CLAIM_WAIT_MS = 500;
 /** Its lease only removes the claim of a client that has died. */
 export const CLAIM_KEEP_MS = 4_000;
+const MIN_PAUSE_MS = 2;
+const MAX_PAUSE_MS = 30;
+/** A client that has lost lets the holder write several times. Coming back sooner would only cause more conflicts. */
+const WRITES_PER_PAUSE = 8;
 
 /** One call's or transaction's use of an entity's claim. */
 export class Claim {
@@ -32,14 +36,18 @@ export class Claim {
     return this.#awaited !== undefined;
   }
 
-  /** Returns how long to pause before reading the claim again, or 0 if it is absent, this one's or too old. */
-  pauseFor(found: Stored | undefined): number {
+  /**
+   * Returns how long to pause before reading the claim again, or 0 if it is absent, this one's or too old.
+   * @param lostWriteMs how long the write took that has just lost to another client's
+   */
+  pauseFor(found: Stored | undefined, lostWriteMs = 0): number {
     if (found === undefined || found.value === this.#token) return 0;
     const { clock, random } = this.#state.store;
     const { modRevision } = found;
     if (modRevision !== this.#awaited?.modRevision) this.#awaited = { modRevision, until: clock.now() + CLAIM_WAIT_MS };
     if (clock.now() >= this.#awaited.until) return 0;
-    return Math.max(1, (this.#backoff ??= new Backoff(random, 2, 30)).next());
+    this.#backoff ??= new Backoff(random, Math.max(MIN_PAUSE_MS, WRITES_PER_PAUSE * lostWriteMs), MAX_PAUSE_MS);
+    return Math.max(1, this.#backoff.next());
   }
 
   /** Returns an operation that takes the claim if it is free. */
