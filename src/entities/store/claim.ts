@@ -3,9 +3,9 @@
  * It is only a hint: every write compares the record's revision, so safety never depends on a claim.
  */
 import { Backoff } from "../../client/connection/backoff.ts";
-import type { OperationContext } from "../../client/context/operation-context.ts";
+import { OperationContext } from "../../client/context/operation-context.ts";
 import { comparison, deleteOp, getOp, isAbsent, putOp } from "../../client/kv/requests.ts";
-import type { ByteString, RequestOp } from "../../shared/wire/kv.ts";
+import type { ByteString, RequestOp, TxnRequest } from "../../shared/wire/kv.ts";
 import type { Stored } from "./snapshot.ts";
 import type { EntityTypeState } from "./type-state.ts";
 
@@ -68,7 +68,7 @@ export class Claim {
       else {
         const compare = [comparison(this.key, { modRevision: found?.modRevision ?? 0 })];
         const request = { compare, success: [await ctx.race(this.#putOp())], failure: [] };
-        if ((await (await ctx.race(this.#state.batcher())).add({ request }, ctx)).succeeded) return;
+        if ((await (await ctx.race(this.#state.batcher())).add({ request, isDeferred: true }, ctx)).succeeded) return;
       }
       found = (await ctx.race(this.#state.reads.read([getOp(this.key)]))).kvs[0]?.[0];
     }
@@ -85,7 +85,12 @@ export class Claim {
     const compare = [comparison(this.key, { value: this.#token })];
     this.forget();
     const request = { compare, success: [deleteOp(this.key)], failure: [] };
-    this.#state.store.txn(request, { timeoutMs: CLAIM_WAIT_MS }).catch(() => undefined);
+    this.#write(request).catch(() => undefined);
+  }
+
+  async #write(request: TxnRequest): Promise<void> {
+    using ctx = new OperationContext(this.#state.store.clock, { timeoutMs: CLAIM_WAIT_MS });
+    await (await ctx.race(this.#state.batcher())).add({ request, isDeferred: true }, ctx);
   }
 
   async #putOp(): Promise<RequestOp> {
