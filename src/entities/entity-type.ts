@@ -217,7 +217,7 @@ export class EntityType<State, Methods> {
     const type = this.#type;
     const subject = describeEntity(this.name, key);
     let last: string | null | undefined;
-    for await (const stored of watchRecord(type.state, key, subject, signal)) {
+    for await (const stored of watchRecord(type.state, key, subject, signal, type.state.feeds)) {
       const record = stored === null ? null : type.codec.readRecord(stored, subject);
       // A change of the alarms alone is none of the state.
       if ((record?.state ?? null) === last) continue;

@@ -50,3 +50,94 @@ test("a watch ends when its loop is left while it waits, and when its client clo
   await run(q.close());
   assert.equal((await run(pending[1])).done, true);
 });
+
+/** Counts the client's watches of the store. */
+function countWatches(store) {
+  const counts = { opened: 0, signals: [] };
+  const watch = store.watch.bind(store);
+  store.watch = (request, call) => {
+    counts.opened += 1;
+    counts.signals.push(call.signal);
+    return watch(request, call);
+  };
+  return counts;
+}
+
+test("the watches of one key share a read and a watch of the store, which ends with the last of them", async () => {
+  const { run, connect } = setUp();
+  const { q, store, requests } = connect();
+  const counts = countWatches(store);
+  const stop = new AbortController();
+  const watches = Array.from({ length: 50 }, (_, at) =>
+    defineWallets(q).watch("ada", at === 0 ? {} : { signal: stop.signal }),
+  );
+  const next = async () => (await run(Promise.all(watches.map((watch) => watch.next())))).map(({ value }) => value);
+  assert.deepEqual(await next(), Array(50).fill(null));
+  assert.equal(requests.length, 1);
+  const writer = defineWallets(connect().q).get("ada");
+  await run(writer.set(1));
+  const states = await next();
+  assert.deepEqual(states, Array(50).fill({ cents: 1 }));
+  assert.notEqual(states[0], states[1]);
+  stop.abort();
+  await run(writer.set(2));
+  assert.deepEqual(await next(), [{ cents: 2 }, ...Array(49).fill(undefined)]);
+  await run(watches[0].return());
+  assert.deepEqual([counts.opened, counts.signals[0].aborted], [1, true]);
+
+  const idle = new AbortController();
+  assert.deepEqual((await run(defineWallets(q).watch("ada", { signal: idle.signal }).next())).value, { cents: 2 });
+  await run(writer.set(3));
+  idle.abort();
+  assert.deepEqual([counts.opened, counts.signals[1].aborted], [2, true]);
+});
+
+test("a new watch starts with the current state and never goes back, although the key's earlier watch is behind", async () => {
+  const { world, run, connect } = setUp();
+  const { q, store } = connect();
+  const held = [];
+  const watch = store.watch.bind(store);
+  store.watch = async function* (request, call) {
+    for await (const batch of watch(request, call)) {
+      if (batch.events.length > 0) await new Promise((release) => held.push(release));
+      yield batch;
+    }
+  };
+  const wallets = defineWallets(q);
+  const early = wallets.watch("ada");
+  await run(early.next());
+  await world.advance(10);
+  for (const cents of [1, 2]) await run(wallets.get("ada").set(cents));
+  const late = wallets.watch("ada");
+  assert.deepEqual((await run(late.next())).value, { cents: 2 });
+  const pending = late.next();
+  held.shift()();
+  assert.deepEqual((await run(early.next())).value, { cents: 1 });
+  await run(wallets.get("ada").set(3));
+  for (let batch = 0; batch < 2; batch++) {
+    held.shift()?.();
+    await world.advance(10);
+  }
+  assert.deepEqual((await run(pending)).value, { cents: 3 });
+});
+
+test("an error of the store's watch reaches each watch of the key, and a later watch starts afresh", async () => {
+  const { run, connect } = setUp();
+  const { q, store } = connect();
+  const { watch } = store;
+  const refusal = new Error("refused");
+  store.watch = () => {
+    throw refusal;
+  };
+  const wallets = defineWallets(q);
+  const outcomes = await run(Promise.allSettled([1, 2].map(() => Array.fromAsync(wallets.watch("ada")))));
+  assert.deepEqual(
+    outcomes.map(({ reason }) => reason),
+    [refusal, refusal],
+  );
+  store.watch = watch;
+  const later = wallets.watch("ada");
+  await run(later.next());
+  await run(wallets.get("ada").set(1));
+  assert.deepEqual((await run(later.next())).value, { cents: 1 });
+});

@@ -1,10 +1,13 @@
 /** Lists and watches records. Neither waits for prepared transactions, so both see one store's commits as they are applied. */
+import { clusterGeneration } from "../../client/connection/cluster-change.ts";
 import { OperationContext } from "../../client/context/operation-context.ts";
-import { closedSince, listAndWatch } from "../../client/kv/list-and-watch.ts";
-import { prefixRange } from "../../client/kv/requests.ts";
+import { closedSince } from "../../client/kv/list-and-watch.ts";
+import { getOp, prefixRange } from "../../client/kv/requests.ts";
 import { scanValues } from "../../client/kv/value-scan.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
 import { readPatiently, type StoredType } from "./read.ts";
+import { RecordFeed, type RecordFeeds, type Version } from "./record-feed.ts";
+import type { Found } from "./shared-reads.ts";
 import { refuseIfSpread } from "./snapshot.ts";
 
 /** Yields the records in the order of their escaped keys. Each page is read at the latest revision. */
@@ -22,47 +25,42 @@ export async function* listRecords(
   refuseIfSpread(await readPatiently(state, [], ctx), ctx.what);
 }
 
-/** Yields the record at once, and then the latest after each change, until `signal` is aborted or the client closes. */
+/**
+ * Yields the record at once, and then the latest after each change, until `signal` is aborted or the client closes.
+ * @param feeds those of the client's other watches
+ */
 export async function* watchRecord(
   state: StoredType,
   key: string,
   subject: string,
   signal: AbortSignal,
+  feeds: RecordFeeds = new Map(),
 ): AsyncGenerator<ByteString | null, void, undefined> {
-  const range = { key: state.keys.state(key), rangeEnd: "" };
-  const wasClosed = closedSince(state.store);
-  const left = new AbortController();
-  using ctx = new OperationContext(state.store.clock, {
-    signal: AbortSignal.any([signal, left.signal]),
-    label: subject,
-  });
-  let [latest, hasEnded] = [undefined as ByteString | null | undefined, false];
-  let changed = Promise.withResolvers<void>();
-  // It runs apart from the consumer, so that changes do not queue up behind a slow one.
-  const follow = async (): Promise<void> => {
-    try {
-      for await (const { kvs } of listAndWatch(state.store, range, { signal: ctx.signal })) {
-        const record = kvs.get(range.key)?.value ?? null;
-        if (record === null) refuseIfSpread(await readPatiently(state, [], ctx), subject);
-        latest = record;
-        changed.resolve();
-      }
-    } catch (error) {
-      if (!ctx.isDone && !wasClosed()) throw error;
-    } finally {
-      hasEnded = true;
-      changed.resolve();
-    }
-  };
-  const following = follow();
-  following.catch(() => undefined);
+  const { store } = state;
+  const stateKey = state.keys.state(key);
+  const wasClosed = closedSince(store);
+  using ctx = new OperationContext(store.clock, { signal, label: subject });
+  let feed: RecordFeed | undefined;
   try {
-    for (await changed.promise; !hasEnded && !ctx.isDone; await changed.promise) {
-      changed = Promise.withResolvers();
-      if (latest !== undefined) yield latest;
+    // A feed that is already running can be behind a call that has returned, so each watch starts with its own read.
+    let generation: number;
+    let found: Found;
+    do {
+      generation = clusterGeneration(store);
+      found = await readPatiently(state, [getOp(stateKey)], ctx);
+    } while (generation !== clusterGeneration(store));
+    const [kvs = []] = found.kvs;
+    const { revision } = found;
+    if (kvs.length === 0) refuseIfSpread(found, subject);
+    feed = RecordFeed.join(feeds, store, stateKey, { kvs, revision }, ctx);
+    for (let seen: Version | null = { value: kvs[0]?.value ?? null, generation, revision }; seen !== null;) {
+      yield seen.value;
+      seen = await feed.after(seen, ctx);
+      if (seen?.value === null) refuseIfSpread(await readPatiently(state, [], ctx), subject);
     }
-    await following;
+  } catch (error) {
+    if (!ctx.isDone && !wasClosed()) throw error;
   } finally {
-    left.abort();
+    feed?.leave(ctx);
   }
 }

@@ -10,6 +10,7 @@ import { EntityTelemetry } from "../../client/telemetry/entity-calls.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
 import { StoredSettings } from "../../work/queue/store/stored-settings.ts";
 import { EntityKeys } from "./keys.ts";
+import type { RecordFeeds } from "./record-feed.ts";
 import { SharedReads } from "./shared-reads.ts";
 
 /** Limits a request that no single caller owns. Its user repeats it while any caller waits. */
@@ -22,6 +23,7 @@ export class EntityTypeState {
   readonly writers: SessionSource;
   readonly keys: EntityKeys;
   readonly reads: SharedReads;
+  readonly feeds: RecordFeeds = new Map();
   readonly telemetry: EntityTelemetry;
   /** The mark and the secrets of an encrypted type. */
   readonly settings: StoredSettings;
