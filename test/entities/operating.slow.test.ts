@@ -106,7 +106,7 @@ scenario("failed and undeliverable messages are incidents, and both entities sho
   assert.deepEqual(others, []);
   const shown = async (type, key) => {
     const { messages, omitted } = await readMessages(type, key, context, 100);
-    return [...messages.map(({ to, args, state }) => `${to.key} ${args} ${state}`), ...omitted];
+    return [...messages.map(({ to, args, state }) => `${to.key} ${String(args)} ${state}`), ...omitted];
   };
   assert.deepEqual(await shown("lot", "7"), ["ada 40 failed", "bob 1 pending", "bob 2 pending"]);
   assert.deepEqual(await shown("wallet", "ada"), ["ada 40 failed"]);

@@ -84,7 +84,7 @@ scenario("a cut-off member is reported, and what cannot be read is unknown", asy
   for (const method of ["range", "txn"]) t.mock.method(store, method, () => respond());
   assert.match(await report(), /^Member c reports no leader.*if it lasts(\n\S+ denied){10}$/);
   respond = () => new Promise(() => undefined);
-  assert.equal((await report()).match(/ unknown: the store did not respond in 5 s/g).length, 10);
+  assert.equal((await report()).match(/ unknown: the store did not respond in 5 s/g).length, 11);
 });
 
 scenario("a large store is read in part, and the rest is unknown", async ({ q, store, report }) => {

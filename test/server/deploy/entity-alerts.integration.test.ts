@@ -23,7 +23,7 @@ test("each problem of entities fires one alert, and a short failure or a distant
       initial: () => 0,
       methods: {
         arm: (entity, delayMs) => entity.setAlarm("ring", { delayMs }),
-        send: (entity) => void entity.send(type, "other").fail(),
+        send: (entity) => entity.send(type, "other").fail(),
         fail: () => assert.fail(),
       },
       alarms: { ring },
