@@ -130,3 +130,21 @@ test("an encrypted type stores no plain text, and refuses a client without the c
     /4222-2222/,
   );
 });
+
+test("a rolling deploy that adds a field, and its rollback, lose no call and no field", async () => {
+  const { run, connect } = setUp();
+  const define = (initial, spend) =>
+    connect().q.entities.define("card", { initial, methods: { spend: ({ state }) => void spend(state) } });
+  const startOld = () => define(OLD, (state) => (state.spent += 1));
+  const startNew = () => define(NEW, (state) => [(state.spent += 1), (state.limits.total -= 1)]);
+  const fleet = [startOld(), startOld()];
+  const spend = () => run(Promise.all([...fleet, ...fleet].map((cards) => cards.get("k").spend())));
+  await spend();
+  for (const start of [startNew, startOld, startNew]) {
+    for (const at of fleet.keys()) {
+      fleet[at] = start();
+      await spend();
+    }
+  }
+  assert.deepEqual(await run(fleet[0].read("k")), { ...NEW(), spent: 28, limits: { single: 5, total: 36 } });
+});

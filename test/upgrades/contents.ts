@@ -8,6 +8,7 @@ import { copiedErrors, largeChildErrors } from "./scenarios/copied-errors.ts";
 import { dependencyOutcomes, settledOutcomes } from "./scenarios/dependency-outcomes.ts";
 import { deploys } from "./scenarios/deploys.ts";
 import { encryption } from "./scenarios/encryption.ts";
+import { entities } from "./scenarios/entities.ts";
 import { failedCleanups } from "./scenarios/failed-cleanups.ts";
 import { failingSteps } from "./scenarios/failing-steps.ts";
 import { endedHolders, formerHolders } from "./scenarios/former-holders.ts";
@@ -57,6 +58,7 @@ export const SCENARIOS: Readonly<Record<string, Scenario>> = {
   "ended-holders": endedHolders,
   ...requests,
   ...encryption,
+  ...entities,
   ...stepRecords,
   "large-steps": largeSteps,
   ...rewinds,
