@@ -8,7 +8,6 @@
  */
 
 import fs from "node:fs";
-import { holdProcess } from "../client/connection/connect-store.ts";
 import { storeErrors } from "../client/connection/errors.ts";
 import { ioFirstClock } from "../client/connection/io-first-clock.ts";
 import { nodeDiagnostics } from "../client/connection/node-diagnostics.ts";
@@ -21,6 +20,7 @@ import { readIdentityFile } from "../server/persistence/identity.ts";
 import { nodeClock } from "../shared/node/clock.ts";
 import { nodeDisk } from "../shared/node/disk.ts";
 import { nodeRandom } from "../shared/node/random.ts";
+import { holdProcess } from "../shared/node/real-timers.ts";
 import { folderOf } from "./folder.ts";
 import { type EmbeddedMemberOptions, memberOptions } from "./options.ts";
 import { directoryError, SharedDialler } from "./shared-dialler.ts";

@@ -88,7 +88,7 @@ export class Hold implements HeldLock {
       clock: store.clock,
       lease: session,
       callbacks,
-      drop: async () => await drop(),
+      drop,
       assertHeldUntilRelease: () => {
         if (missingKeys.has(waiter)) throw deletedDuringRun(what);
       },

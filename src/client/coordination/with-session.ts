@@ -24,7 +24,16 @@ export async function withSession<T>(
   options = tryOnceIfZeroTimeout(options);
   using outerCtx = new OperationContext(clock, options);
   const backoff = new Backoff(random);
-  let session = await firstSession(source, options, outerCtx, backoff);
+  let session: Session;
+  try {
+    // With a timeout or a signal, `source` waits through an outage.
+    session = await source.current(options);
+  } catch (error) {
+    // A wrong address must not block the caller for ever. With `NO_LEADER` the address is correct: the other members have
+    // not started yet, or an election is in progress.
+    if (!hasCode(error, "NO_LEADER")) throw error;
+    session = await nextSession(source, outerCtx, backoff);
+  }
   for (;;) {
     using ctx = new OperationContext(clock, {}, outerCtx, session);
     try {
@@ -35,25 +44,6 @@ export async function withSession<T>(
       if (!source.replaces || session.check()) throw error;
     }
     session = await nextSession(source, outerCtx, backoff);
-  }
-}
-
-/**
- * Obtains the first session. With a timeout or a signal, `source` waits through an outage. Otherwise only `NO_LEADER`
- * starts retries, and any other error is thrown at once, so that a wrong address cannot block the caller for ever.
- */
-async function firstSession(
-  source: SessionSource,
-  options: ContextOptions | undefined,
-  outerCtx: OperationContext,
-  backoff: Backoff,
-): Promise<Session> {
-  try {
-    return await source.current(options);
-  } catch (error) {
-    // With `NO_LEADER` the address is correct: the other members have not started yet, or an election is in progress.
-    if (!hasCode(error, "NO_LEADER")) throw error;
-    return await nextSession(source, outerCtx, backoff);
   }
 }
 

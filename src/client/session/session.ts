@@ -60,6 +60,8 @@ export interface SessionSource {
    * @throws QuorateError `SESSION_LOST`, `SESSION_CLOSED`, or the error from opening one
    */
   current(options?: CallOptions): Promise<Session>;
+  /** @internal Returns what `current` would if that needs no wait, and otherwise null. It spares the options and their signal. */
+  ifOpen?(): Session | null;
   /** Returns the source of a shared session with another TTL. A fixed session has no such method. */
   withTtl?(ttlMs: number): SessionSource;
 }

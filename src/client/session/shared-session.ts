@@ -52,14 +52,21 @@ export class SharedSession implements SessionSource, AsyncDisposable {
 
   async current(options?: CallOptions): Promise<Session> {
     if (this.#closed) throw clientClosed();
-    this.store.databaseServer?.activity.touch();
-    if (this.#session?.check() === true) return this.#session;
+    const open = this.ifOpen();
+    if (open !== null) return open;
     using ctx = new OperationContext(this.store.clock, options);
     const operation = operationOf(options);
     // Options without an operation are the application's, which can limit the wait with a signal too.
     if (operation !== undefined) ctx.isPatient = operation.isPatient;
     else ctx.isPatient ||= options?.signal !== undefined && !ctx.isNonBlocking;
     return await this.#opening.join(ctx);
+  }
+
+  /** @internal */
+  ifOpen(): Session | null {
+    if (this.#closed) return null;
+    this.store.databaseServer?.activity.touch();
+    return this.#session?.check() === true ? this.#session : null;
   }
 
   withTtl(ttlMs: number): SessionSource {

@@ -1,4 +1,4 @@
-/** Counts what an empty task of a backlog and a lock cost the client. The member has its own thread, and is not counted. */
+/** Counts what an empty task of a backlog and a single call cost the client. The member has its own thread, and is not counted. */
 import assert from "node:assert/strict";
 import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -10,8 +10,7 @@ import { start } from "../../../src/index.ts";
 const TASKS = 4_000;
 const MAX_PROMISES = 19;
 const MAX_BYTES = 27_000;
-const LOCKS = 50;
-const MAX_PROMISES_PER_LOCK = 83;
+const CALLS = 50;
 /** Code that V8 has not optimized yet allocates more. */
 const MAX_WARM_UP_ROUNDS = 10;
 
@@ -86,24 +85,33 @@ test("an empty task stays within its budgets of promises and allocated bytes", a
   });
 });
 
-test("an uncontended lock makes two requests, and stays within its budget of promises", async (t) => {
+test("a single call stays within its budgets of requests and promises", async (t) => {
   const dataDir = mkdtempSync(join(tmpdir(), "quorate-budget-"));
   t.after(() => rmSync(dataDir, { recursive: true, force: true }));
   await using q = await start({ dataDir, sessionTtlMs: 3_600_000 });
-  await (await q.lock("a").acquire()).release();
-  const methods = ["txn", "range", "put", "deleteRange", "watch", "grantLease", "leaseState"];
-  const mocks = methods.map((name) => t.mock.method(q.store, name).mock);
-  // The cheapest lock is the one that no background work has overlapped.
-  let promises = Number.POSITIVE_INFINITY;
-  for (let done = 0; done < LOCKS; done++) {
-    const stop = countPromises();
-    await (await q.lock("a").acquire()).release();
-    promises = Math.min(promises, stop());
+  const [counter, type] = [q.counter("a"), q.tasks.type("a")];
+  const budgets = [
+    { name: "a put", requests: 1, maxPromises: 16, call: () => q.kv.put("a", "a") },
+    { name: "a lock", requests: 2, maxPromises: 60, call: async () => await (await q.lock("a").acquire()).release() },
+    { name: "an addition", requests: 1, maxPromises: 39, call: () => counter.add(1) },
+    { name: "a submission", requests: 1, maxPromises: 51, call: () => type.submit(1) },
+  ];
+  for (const { name, requests, maxPromises, call } of budgets) {
+    await t.test(name, async (t) => {
+      await call();
+      const methods = ["txn", "range", "put", "deleteRange", "watch", "grantLease", "leaseState"];
+      const mocks = methods.map((method) => t.mock.method(q.store, method).mock);
+      const sent = () => mocks.reduce((sum, mock) => sum + mock.callCount(), 0);
+      // The cheapest call is the one that no background work has overlapped.
+      let promises = Number.POSITIVE_INFINITY;
+      for (let done = 0; done < CALLS; done++) {
+        const stop = countPromises();
+        await call();
+        promises = Math.min(promises, stop());
+      }
+      t.diagnostic(`${promises} promises`);
+      assert.equal(sent(), requests * CALLS);
+      assert.ok(promises <= maxPromises, `${promises} promises`);
+    });
   }
-  t.diagnostic(`${promises} promises per lock`);
-  assert.equal(
-    mocks.reduce((sum, mock) => sum + mock.callCount(), 0),
-    2 * LOCKS,
-  );
-  assert.ok(promises <= MAX_PROMISES_PER_LOCK, `${promises} promises`);
 });

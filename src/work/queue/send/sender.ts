@@ -460,7 +460,9 @@ export class Sender {
   }
 
   #sessionFor(isPlaintext: boolean | undefined, ctx: OperationContext): Promise<Session> {
-    const session = this.#sessions.current(ctx.callOptions());
+    const open = ctx.isDone ? null : this.#sessions.ifOpen?.();
+    // An open session is awaited too, so that this send stays behind those that waited for it.
+    const session = open ? Promise.resolve(open) : this.#sessions.current(ctx.callOptions());
     // Only task types: a queue has read its mark with its partition count.
     return isPlaintext && this.#layout.hasHidden ? this.#state.settings.beforePlainSend(session, ctx) : session;
   }
