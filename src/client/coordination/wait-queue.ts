@@ -203,7 +203,7 @@ export class WaitQueue {
 
   /**
    * Waits until a key that existed at `revision` is deleted. Also resolves if the history since `revision` was
-   * compacted, so the caller must read the queue again.
+   * compacted, or after a store's mere hint of the deletion, so the caller must read the queue again.
    */
   async waitForDeletion(key: ByteString, revision: number, ctx: OperationContext): Promise<void> {
     await this.watchDeletions({ key, rangeEnd: "" }, revision, () => true, ctx);
@@ -211,7 +211,7 @@ export class WaitQueue {
 
   /**
    * Calls `isEnough` for each key in `range` that is deleted after `revision`, until it returns true. Also resolves if
-   * the history was compacted, so the caller must read the queue again.
+   * the history was compacted, or after a hint as in `waitForDeletion`, so the caller must read the queue again.
    */
   async watchDeletions(
     range: { readonly key: ByteString; readonly rangeEnd: ByteString },
@@ -221,8 +221,9 @@ export class WaitQueue {
   ): Promise<void> {
     ctx.beforeBlocking();
     const watching = new AbortController();
+    const mayEndAtDeletion = range.rangeEnd === "";
     const watch = this.store.watch(
-      { ...range, startRevision: revision + 1, prevKv: false, without: ["put"], progress: false },
+      { ...range, startRevision: revision + 1, prevKv: false, without: ["put"], progress: false, mayEndAtDeletion },
       { signal: watching.signal },
     );
     const consumeEvents = async (): Promise<void> => {

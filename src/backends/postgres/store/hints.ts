@@ -5,6 +5,7 @@
 import type { ByteString, TxnRequest } from "../../../shared/wire/kv.ts";
 import { KEY_PATTERNS } from "../../../work/storage/key-patterns.ts";
 import { MAX_PREFIX_BYTES } from "../sql/protocol.ts";
+import { type ContendedLocks, changesLock, isLockPrefix, lockHintOf } from "./lock-hints.ts";
 import { endOf } from "./wire.ts";
 
 const { hintedKinds, hintedPath, watchedByFew } = KEY_PATTERNS;
@@ -17,10 +18,11 @@ const MAX_HINT_BYTES = 7_000;
  * Returns the longer prefixes, in hex. They cover every key that the request may write under the announced prefix.
  * Returns null if no hint could affect the request's notification.
  */
-export function hintOf(request: TxnRequest): string | null {
+export function hintOf(request: TxnRequest, contended?: ContendedLocks): string | null {
   /** The announced prefix of each longer one. */
   const prefixes = new Map<ByteString, ByteString>();
   const otherRanges: (readonly [ByteString, ByteString])[] = [];
+  let hasLock = false;
   const collect = (op: TxnRequest["success"][number]): void => {
     if (op.type === "range" || op.type === "empty") return;
     if (op.type === "txn") {
@@ -30,6 +32,7 @@ export function hintOf(request: TxnRequest): string | null {
     }
     const { key } = op.request;
     const rangeEnd = op.type === "deleteRange" ? op.request.rangeEnd : "";
+    hasLock ||= changesLock({ key, rangeEnd });
     const isWithin = (length: number): boolean => rangeEnd === "" || rangeEnd.startsWith(key.slice(0, length));
     const at = key.indexOf("//") + 2;
     const hasPrefix = at > 1 && at < Math.min(key.length, MAX_PREFIX_BYTES);
@@ -40,7 +43,7 @@ export function hintOf(request: TxnRequest): string | null {
     } else otherRanges.push([key, endOf({ key, rangeEnd })]);
   };
   collect({ type: "txn", request });
-  if (prefixes.size === 0 && otherRanges.length === 0) return null;
+  if (prefixes.size === 0 && otherRanges.length === 0) return hasLock ? lockHintOf(request, contended) : null;
   if (![...prefixes.keys()].some((longer) => watchedByFew.test(longer))) return "";
   const hint = [...prefixes]
     .filter(
@@ -55,7 +58,8 @@ export function hintOf(request: TxnRequest): string | null {
 export function applyHint(prefixes: readonly string[], hint: string): readonly string[] {
   const hinted = hint.split(" ");
   return [...new Set(prefixes)].flatMap((prefix) => {
-    const longer = REFINED.some((end) => prefix.endsWith(end)) ? hinted.filter((word) => word.startsWith(prefix)) : [];
+    const isRefined = REFINED.some((end) => prefix.endsWith(end)) || isLockPrefix(prefix);
+    const longer = isRefined ? hinted.filter((word) => word.startsWith(prefix)) : [];
     return longer.length > 0 ? longer : prefix;
   });
 }

@@ -11,6 +11,7 @@ import type { Connection, Row } from "../connection/pg.ts";
 import type { Dialler } from "../connection/target.ts";
 import { type Diallers, mayListen } from "../connection/total.ts";
 import { applyHint } from "./hints.ts";
+import { isRelease } from "./lock-hints.ts";
 import type { Routing } from "./routing.ts";
 
 export const SAFETY_POLL_MS = 1_000;
@@ -27,12 +28,15 @@ export interface NotificationSettings extends Diallers {
   readonly pollMs: number;
 }
 
-/** Ignores the "-" with which the schema marks some deletions. */
+/** Ignores the "-" with which the schema and hints mark some deletions. */
 const prefixOf = (word: string): ByteString => Buffer.from(word, "hex").toString("latin1");
 
 export class Notifications {
-  /** Called with the prefixes of the keys that were written, or with null if any may have been. */
-  onChange: (prefixes: readonly ByteString[] | null) => void = () => undefined;
+  /**
+   * Called with the prefixes of the keys that were written, or with null if any may have been.
+   * @param isRelease whether the only prefix is the key of a lock's holder or waiter, which was probably deleted
+   */
+  onChange: (prefixes: readonly ByteString[] | null, isRelease?: boolean) => void = () => undefined;
   readonly #dialler: Dialler;
   readonly #hasOwnUrl: boolean;
   readonly #diallers: Diallers;
@@ -156,7 +160,7 @@ export class Notifications {
       const isHint = channel === schema.hintChannel;
       hint = { payload: isHint ? payload : "", processId };
       if (isHint) return;
-      this.onChange(payload === "" ? null : this.#decode(payload, keys));
+      this.onChange(payload === "" ? null : this.#decode(payload, keys), isRelease(payload, keys));
     });
   }
 

@@ -20,6 +20,7 @@ import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { ByteString, WatchEvent } from "../../../shared/wire/kv.ts";
 import type { Database } from "../connection/database.ts";
 import { interestOf } from "./interests.ts";
+import { ContendedLocks } from "./lock-hints.ts";
 import { LogReader } from "./log-reader.ts";
 import { type Notifications, SAFETY_POLL_MS } from "./notifications.ts";
 import { LONG_POLL_MS, type PollResult } from "./poller.ts";
@@ -39,6 +40,7 @@ const MAX_UNWANTED_NOTIFICATIONS = 64;
 const MAX_HELD_EVENTS = 256;
 
 export class Watches {
+  readonly contendedLocks: ContendedLocks = new ContendedLocks();
   readonly #database: Database;
   readonly #clock: Clock;
   readonly #inFlight: InFlightCalls;
@@ -71,7 +73,7 @@ export class Watches {
     this.#notifications = notifications;
     this.#routing = routing;
     this.#log = new LogReader(database, clock, () => !this.isEmpty);
-    notifications.onChange = (prefixes) => this.#onChange(prefixes);
+    notifications.onChange = (prefixes, isRelease) => this.#onChange(prefixes, isRelease);
     routing.watches = {
       onEvents: (events, isCertain) => this.#onEvents(events, isCertain),
       onPrefix: (prefix) => this.#onChange([prefix]),
@@ -115,6 +117,7 @@ export class Watches {
     });
     signal?.addEventListener("abort", stop, { once: true });
     this.#watches.add(watch);
+    if (request.mayEndAtDeletion === true) this.contendedLocks.add(request.key);
     if (interest !== null) this.#routing.add(interest);
     if (endOf(request) <= request.key) end(watch, storeErrors.watchCanceled("mvcc: watcher range is empty"));
     this.#notifications.listen();
@@ -149,9 +152,10 @@ export class Watches {
   }
 
   /** Reads the log if a watch may cover a key with one of the prefixes. Null means any key. */
-  #onChange(prefixes: readonly ByteString[] | null): void {
+  #onChange(prefixes: readonly ByteString[] | null, isRelease = false): void {
     let isWanted = false;
     for (const prefix of prefixes ?? [""]) {
+      if (isRelease) this.#endWaitsFor(prefix);
       this.#current.expect(prefix);
       for (const subscriber of this.#subscribers) {
         if (subscriber.prefix.startsWith(prefix) || prefix.startsWith(subscriber.prefix)) subscriber.onMissed();
@@ -165,6 +169,15 @@ export class Watches {
     if (++this.#unwantedNotifications < MAX_UNWANTED_NOTIFICATIONS) return;
     this.#unwantedNotifications = 0;
     if (this.#watches.size + this.#subscribers.size === 0) this.#notifications.pause();
+  }
+
+  #endWaitsFor(key: ByteString): void {
+    const waits: RemoteWatch[] = [];
+    this.#current.forEachCovering(key, (watch) => {
+      if (watch.request.mayEndAtDeletion === true) waits.push(watch);
+    });
+    if (waits.length > 0) this.#unwantedNotifications = 0;
+    for (const watch of waits) watch.end(null, storeErrors.aborted("watch", undefined));
   }
 
   /** Handles the events of one row of a routed write. */

@@ -7,6 +7,7 @@ import type { TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import type { Database, Send, Statement } from "../connection/database.ts";
 import { FlatWrite } from "./flat-write.ts";
 import { hintOf } from "./hints.ts";
+import type { ContendedLocks } from "./lock-hints.ts";
 import type { OldSnapshots } from "./old-snapshots.ts";
 import { planOf } from "./plan.ts";
 import type { Poller } from "./poller.ts";
@@ -29,10 +30,12 @@ interface StoreParts {
 export class Writes {
   readonly #store: StoreParts;
   readonly #oldSnapshots: OldSnapshots;
+  readonly #contended: ContendedLocks;
   readonly #shared: SharedWrites;
   readonly #policy = new WritePolicy();
 
-  constructor(store: StoreParts, oldSnapshots: OldSnapshots) {
+  constructor(store: StoreParts, oldSnapshots: OldSnapshots, contended: ContendedLocks) {
+    this.#contended = contended;
     this.#store = store;
     this.#oldSnapshots = oldSnapshots;
     this.#shared = new SharedWrites(store.database, store.clock);
@@ -65,7 +68,7 @@ export class Writes {
         this.#oldSnapshots.onWrite(operations);
         if (reply !== null) return reply;
       }
-      const write = (pending ??= writeOf(request, hintOf(request), poller.version));
+      const write = (pending ??= writeOf(request, hintOf(request, this.#contended), poller.version));
       const reply = await this.#shared.write(write, ctx, (send) => sendAlone(write, send, ctx));
       if (!write.isAlone) this.#oldSnapshots.onWrite(operations);
       return reply;
