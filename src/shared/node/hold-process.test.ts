@@ -20,3 +20,17 @@ test("the process can exit once the promise passed to stayAlive resolves or reje
   assert.equal(run("await stayAlive(Promise.resolve());").status, 0);
   assert.equal(run("await stayAlive(Promise.reject(new Error())).catch(() => {});").status, 0);
 });
+
+test("holdProcess keeps the process alive through short and long calls, and no longer", () => {
+  const file = JSON.stringify(new URL("./real-timers.ts", import.meta.url).href);
+  const { status, stdout } = run(`
+    const setBusy = (await import(${file})).holdProcess();
+    const timers = () => process.getActiveResourcesInfo().filter((type) => type === "Timeout").length;
+    for (const ms of [1, 1, 250, 1, 250]) {
+      setBusy(true);
+      await new Promise((resolve) => setTimeout(resolve, ms).unref());
+      setBusy(false);
+      console.log(timers());
+    }`);
+  assert.deepEqual([status, stdout], [0, "0\n".repeat(5)]);
+});

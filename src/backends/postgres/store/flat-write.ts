@@ -12,6 +12,7 @@ import {
   type TxnRequest,
   type TxnResult,
 } from "../../../shared/wire/kv.ts";
+import { changesLock } from "./lock-hints.ts";
 import { queryFor, rangeResult } from "./ranges.ts";
 import { byteaArray, endOf, numberArray, type Reader } from "./wire.ts";
 
@@ -41,6 +42,16 @@ export class FlatWrite {
   static of(request: TxnRequest): FlatWrite | null {
     const write = new FlatWrite(request);
     return write.#addTxn(request) && write.#puts.size > 0 ? write : null;
+  }
+
+  /** Returns null unless the request only deletes a key with a given create revision, as the release of a lock does. */
+  static ofRelease(request: TxnRequest): FlatWrite | null {
+    const [[comparison], [op]] = [request.compare, request.success];
+    if (request.compare.length !== 1 || request.success.length !== 1 || op?.type !== "deleteRange") return null;
+    if (comparison?.key !== op.request.key || !changesLock(op.request)) return null;
+    const write = new FlatWrite(request);
+    // The procedure always takes a revision, so the comparison must prove that the key exists.
+    return write.#addTxn(request) && (write.#expected.get(comparison.key) ?? 0) > 0 ? write : null;
   }
 
   /**

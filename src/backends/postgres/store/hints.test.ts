@@ -1,7 +1,8 @@
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { putOp } from "../../../client/kv/requests.ts";
+import { deleteOp, getOp, putOp } from "../../../client/kv/requests.ts";
 import { applyHint, hintOf } from "./hints.ts";
+import { ContendedLocks } from "./lock-hints.ts";
 import { endOf } from "./wire.ts";
 
 const hex = (key: string) => Buffer.from(key, "latin1").toString("hex");
@@ -13,6 +14,19 @@ test("a hint has no IDs, and is left out if it is useless or too long", () => {
   assert.equal(forPuts("q//t/id", "key", `${"q".repeat(200)}//w/01`), null);
   assert.equal(forPuts("https://www.example.com", "q//g/z/id"), "");
   assert.equal(forPuts(...Array.from({ length: 500 }, (_, n) => `q${n}//w/01`)), "");
+});
+
+test("only a write of one waiter's key in a contended lock names that key", () => {
+  const contended = new ContendedLocks();
+  for (const key of ["lock/a//3f.1", "lock/b//order-42", "election/a//3f.1"]) contended.add(key);
+  const forLocks = (...success) => hintOf({ compare: [], success, failure: [getOp("a")] }, contended);
+  assert.equal(forLocks(getOp("lock/a//"), putOp("lock/a//7.2", "")), hex("lock/a//7.2"));
+  assert.equal(forLocks(deleteOp("lock/a//7.2")), `${hex("lock/a//7.2")}-`);
+  assert.equal(forLocks(deleteOp("lock/a//7.2"), deleteOp("lock/a//7.3")), "");
+  for (const key of ["lock/a//order-42", "lock/b//7.2"]) assert.equal(forLocks(deleteOp(key)), "");
+  assert.equal(forLocks(deleteOp("election/a//7.2")), null);
+  for (let n = 0; n < 256; n++) contended.add(`lock/${n}//3f.1`);
+  assert.equal(forLocks(deleteOp("lock/a//7.2")), "");
 });
 
 test("every key that a write may change stays announced, also after an unused hint", () => {

@@ -5,7 +5,6 @@ import type { OperationContext } from "../../../client/context/operation-context
 import type { Clock } from "../../../environment.ts";
 import type { TxnRequest, TxnResult } from "../../../shared/wire/kv.ts";
 import type { Database, Send, Statement } from "../connection/database.ts";
-import { FlatWrite } from "./flat-write.ts";
 import { hintOf } from "./hints.ts";
 import type { ContendedLocks } from "./lock-hints.ts";
 import type { OldSnapshots } from "./old-snapshots.ts";
@@ -15,7 +14,7 @@ import { txnResult } from "./results.ts";
 import { writeRouted } from "./routed-writes.ts";
 import type { Routing } from "./routing.ts";
 import { SharedWrites, type Write, writeOf } from "./shared-writes.ts";
-import { writeSmall } from "./small-write.ts";
+import { smallWriteOf, writeSmall } from "./small-write.ts";
 import { isRoutable, WritePolicy } from "./write-policy.ts";
 
 const WRITE: Statement = { name: "write", isProcedure: true, isWrite: true };
@@ -49,8 +48,8 @@ export class Writes {
     let fitsSmall = true;
     let pending: Write | undefined;
     const sendAlone = async (write: Write, send: Send, ctx: OperationContext): Promise<Reply<TxnResult>> => {
-      const flat = fitsSmall ? FlatWrite.of(request) : null;
-      if (flat?.isSmall === true) {
+      const flat = fitsSmall ? smallWriteOf(request, poller.version) : null;
+      if (flat !== null) {
         const reply = await writeSmall(send, poller.version, flat, write.hint);
         this.#oldSnapshots.onWrite(request.success.length);
         if (reply !== null) return reply;
