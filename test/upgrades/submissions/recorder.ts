@@ -15,6 +15,7 @@ export async function loadVersion(root) {
     ...(await load("client/context/operation-context.ts")),
     ...(await load("shared/arguments/warning.ts")),
     ...(await load("transactions/store/staged-writes.ts")),
+    ...(await load("work/tasks/sending-tasks.ts")),
   };
 }
 
