@@ -1,6 +1,6 @@
 /** Admits the callbacks of `Partitions.run` to one owned partition, and lets a handover wait for those that are running. */
 import type { Scheduled } from "../../../environment.ts";
-import type { QuorateError } from "../../../errors.ts";
+import { assert, type QuorateError } from "../../../errors.ts";
 import { OperationContext } from "../../context/operation-context.ts";
 import { canGuard } from "../../session/holder-callbacks.ts";
 import { Lifetime } from "../../session/lifetime.ts";
@@ -55,6 +55,7 @@ export class Gate {
   }
 
   open(owned: OwnedPartition): void {
+    assert(this.#admission === null, "two runs of a partition's handler must not admit callbacks at once");
     this.#admission = { gate: this, owned, count: this.#count, open: new Lifetime() };
     this.#admissions.set(owned.partition, this.#admission);
   }
