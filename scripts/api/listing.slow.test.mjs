@@ -28,7 +28,7 @@ test("the listing has exports, options, methods, commands, flags and codes, but 
     [],
   );
   assert.deepEqual(
-    lines.filter((line) => /^api \w+\.(relaySource|childType|#)/.test(line) || line.includes(root)),
+    lines.filter((line) => /^api \w+\.(forwardingSource|childType|#)/.test(line) || line.includes(root)),
     [],
   );
 });

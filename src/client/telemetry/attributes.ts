@@ -17,10 +17,10 @@ export const OTHER = "_OTHER";
 const ID = /(?<![a-z\d])(?:[a-f\d]{8}(?:-[a-f\d]{4}){3}-[a-f\d]{12}|[a-f\d]{12,}|\d+)(?![a-z\d])/gi;
 
 /** Matches a mail address, but no version such as `pkg@1.2.3`. It starts only at a separator, which keeps the time linear. */
-const ADDRESS = /(?<![^\s:;/=,|"<([{])[^\s:;/=,|"<([{@]+@[\p{L}\d.-]+\.\p{L}{2,}/gu;
+const MAIL_ADDRESS = /(?<![^\s:;/=,|"<([{])[^\s:;/=,|"<([{@]+@[\p{L}\d.-]+\.\p{L}{2,}/gu;
 
 export function withoutAddresses(name: string): string {
-  return name.includes("@") ? name.replace(ADDRESS, "*") : name;
+  return name.includes("@") ? name.replace(MAIL_ADDRESS, "*") : name;
 }
 
 export function withoutIds(name: string): string {

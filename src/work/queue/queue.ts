@@ -47,7 +47,7 @@ import type { Registry } from "../handlers/earlier-clients.ts";
 import { HandlerState } from "../handlers/handler-state.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../handlers/worker-registry.ts";
 import { delayedPages } from "../relay/delayed.ts";
-import type { RelaySource } from "../relay/source.ts";
+import type { ForwardingSource } from "../relay/source.ts";
 import { rejectDebounceWithId } from "../storage/debounce.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
@@ -472,7 +472,7 @@ export class Queue<In, Out = In> implements MessageQueue<In, Out> {
   }
 
   /** @internal Returns this queue as a source of messages for `relay`. */
-  relaySource(): RelaySource {
+  forwardingSource(): ForwardingSource {
     const { store } = this.#sessions;
     const options = { ...this.#options, attempts: Number.POSITIVE_INFINITY };
     return {

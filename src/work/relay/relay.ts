@@ -5,7 +5,7 @@ import { prefetchCount } from "../api/option-rules.ts";
 import type { Queue } from "../queue/queue.ts";
 import type { Topic } from "../topics/topic.ts";
 import type { TopicGroup } from "../topics/topic-group.ts";
-import { type Relay, type RelayOptions, RelayRun } from "./run.ts";
+import { Forwarder, type Relay, type RelayOptions } from "./run.ts";
 import type { RelayPublisher, RelayTarget } from "./target.ts";
 
 export type { Relay, RelayOptions, RelayPublisher, RelayTarget };
@@ -33,7 +33,7 @@ export function relay<In, Out>(
   to: RelayTarget | RelayPublisher,
   options?: RelayOptions,
 ): Relay {
-  is.objectWith("a built-in queue, topic or consumer group, such as q.queue(name)", "relaySource")(
+  is.objectWith("a built-in queue, topic or consumer group, such as q.queue(name)", "forwardingSource")(
     from,
     "relay",
     "from",
@@ -42,10 +42,10 @@ export function relay<In, Out>(
   options = checkOptions("relay", options, RELAY);
   refuseInReplay(`the relay to ${JSON.stringify(to.name)}`);
   const group = `relay/${to.capabilities.backend}/${to.name}`;
-  const source = from.relaySource(group);
-  const builtInTarget = (to as Partial<Topic<never, unknown>>).relaySource?.("relay");
+  const source = from.forwardingSource(group);
+  const builtInTarget = (to as Partial<Topic<never, unknown>>).forwardingSource?.("relay");
   if (builtInTarget?.store === source.store && builtInTarget.prefix === source.prefix) {
     throw invalidArgument(`relay: ${JSON.stringify(to.name)} is both the source and the target: give another target`);
   }
-  return new RelayRun(source, to, options);
+  return new Forwarder(source, to, options);
 }

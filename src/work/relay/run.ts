@@ -20,7 +20,7 @@ import { endsDelivery } from "../api/errors.ts";
 import type { MessageProcessor } from "../api/interfaces.ts";
 import { FailureLog } from "../handlers/failure-log.ts";
 import { SendMonitor } from "./send-monitor.ts";
-import type { DelayedMessage, RelayedMessage, RelaySource, SourceMessage } from "./source.ts";
+import type { DelayedMessage, ForwardedMessage, ForwardingSource, SourceMessage } from "./source.ts";
 import { createSender, type RelayPublisher, type RelayTarget, type Send } from "./target.ts";
 
 /** Options of `relay`. */
@@ -55,11 +55,11 @@ const DELAYED_POLL_MS = 1_000;
  */
 const REFUSED_POLL_MS = 60_000;
 
-export class RelayRun implements Relay {
+export class Forwarder implements Relay {
   moved = 0;
   rejected = 0;
   readonly ended: Promise<void>;
-  readonly #source: RelaySource;
+  readonly #source: ForwardingSource;
   readonly #store: Store;
   readonly #failureLog: FailureLog;
   readonly #send: Send;
@@ -74,7 +74,7 @@ export class RelayRun implements Relay {
   readonly #abandon = new AbortController();
   #failure: { readonly error: unknown } | null = null;
 
-  constructor(source: RelaySource, target: RelayTarget | RelayPublisher, options: RelayOptions) {
+  constructor(source: ForwardingSource, target: RelayTarget | RelayPublisher, options: RelayOptions) {
     const { store } = source;
     this.#source = source;
     this.#store = store;
@@ -157,7 +157,7 @@ export class RelayRun implements Relay {
   }
 
   /** Returns null once the target has confirmed the message, or the reason if the target rejects it permanently. */
-  #deliver(message: RelayedMessage, call: CallOptions): Promise<string | null> {
+  #deliver(message: ForwardedMessage, call: CallOptions): Promise<string | null> {
     // Credentials that stop working after a confirmed send are usually being rotated.
     const isTemporary = (error: unknown): boolean => outlasts(error, this.moved > 0);
     const { clock } = this.#store;

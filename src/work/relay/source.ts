@@ -6,7 +6,7 @@ import type { ReceiveOptions } from "../queue/consumer.ts";
 import type { Handled } from "../queue/processor.ts";
 
 /** The parts of a message that are copied to the target. */
-export interface RelayedMessage {
+export interface ForwardedMessage {
   readonly value: Uint8Array;
   readonly headers: Readonly<Record<string, string>>;
   readonly key: string | null;
@@ -16,18 +16,18 @@ export interface RelayedMessage {
   readonly dueAt?: number;
 }
 
-export interface SourceMessage extends RelayedMessage, Handled {
+export interface SourceMessage extends ForwardedMessage, Handled {
   readonly signal: AbortSignal;
   /** Releases the message without counting an attempt. */
   unused(): Promise<void> | void;
 }
 
 /** A message that is not due yet. It is not claimed, so a consumer can receive it until it is removed. */
-export interface DelayedMessage extends RelayedMessage {
+export interface DelayedMessage extends ForwardedMessage {
   remove(): Promise<void>;
 }
 
-export interface RelaySource {
+export interface ForwardingSource {
   readonly store: Store;
   /** Identifies the queue or topic within the store. */
   readonly prefix: ByteString;

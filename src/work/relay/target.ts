@@ -5,7 +5,7 @@ import type { Clock } from "../../environment.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import type { MessageCapabilities, MessageQueue, MessageTopic } from "../api/interfaces.ts";
 import { DEFAULT_PRIORITY } from "../queue/store/send-options.ts";
-import type { RelayedMessage } from "./source.ts";
+import type { ForwardedMessage } from "./source.ts";
 
 /** A queue or topic of any backend. Its codec is not used. */
 export type RelayTarget = MessageQueue<never, unknown> | MessageTopic<never, unknown>;
@@ -17,7 +17,7 @@ export interface RelayPublisher {
   raw(): { publish(value: Uint8Array, options?: CallOptions): Promise<unknown> };
 }
 
-export type Send = (message: RelayedMessage, call: CallOptions) => Promise<unknown>;
+export type Send = (message: ForwardedMessage, call: CallOptions) => Promise<unknown>;
 
 export function createSender(target: RelayTarget | RelayPublisher, clock: Clock): Send {
   const raw = target.raw();

@@ -30,7 +30,7 @@ import {
   Processor,
   type ProcessorOptions,
 } from "../queue/processor.ts";
-import type { RelaySource } from "../relay/source.ts";
+import type { ForwardingSource } from "../relay/source.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
 import { BEGINNING, offsetBeforeTime, parseOffset, previousOffset, type TopicFrom } from "./offset.ts";
 import { TOPIC_CONSUMER, TopicConsumer, type TopicConsumerOptions } from "./topic-consumer.ts";
@@ -249,7 +249,7 @@ export class TopicGroup<T> {
   }
 
   /** @internal For `relay`. */
-  relaySource(): RelaySource {
+  forwardingSource(): ForwardingSource {
     const { sessions, layout, group } = this.#parts;
     const options = { from: this.#from, attempts: Number.POSITIVE_INFINITY };
     return {

@@ -38,7 +38,7 @@ import { EncryptionMark } from "../encryption/encryption-mark.ts";
 import { rawCodecOf } from "../encryption/message-encryption.ts";
 import { HandlerState } from "../handlers/handler-state.ts";
 import { warnIfLasting } from "../handlers/retried-errors.ts";
-import type { RelaySource } from "../relay/source.ts";
+import type { ForwardingSource } from "../relay/source.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
 import { TopicLayout } from "./layout.ts";
 import { PUBLISH, type Published, Publisher, type PublishOptions } from "./publisher.ts";
@@ -217,8 +217,8 @@ export class Topic<In, Out = In> implements MessageTopic<In, Out> {
   }
 
   /** @internal For `relay`. */
-  relaySource(group: string): RelaySource {
-    return this.group(group).relaySource();
+  forwardingSource(group: string): ForwardingSource {
+    return this.group(group).forwardingSource();
   }
 
   /** Applies retention now, as publishers and consumers do periodically. Returns the number of deleted messages. */

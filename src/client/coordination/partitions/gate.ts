@@ -18,7 +18,7 @@ export interface OwnedPartition {
 }
 
 /** One run of a partition's handler, as `Partitions.run` finds it. */
-export interface Admission {
+export interface PartitionAdmission {
   readonly gate: Gate;
   readonly owned: OwnedPartition;
   /** The count with which the partition was claimed. */
@@ -28,23 +28,23 @@ export interface Admission {
 }
 
 /** The partitions of one name that admit callbacks in this client. */
-export interface Admissions {
+export interface PartitionAdmissions {
   /** Adds a partition to the metrics, until the result is disposed. */
   countAsOwned(): Disposable;
-  set(partition: number, admission: Admission): void;
-  delete(partition: number, admission: Admission): void;
+  set(partition: number, admission: PartitionAdmission): void;
+  delete(partition: number, admission: PartitionAdmission): void;
 }
 
 /** Lasts as long as one hold, and is open while the handler's current run serves. */
 export class Gate {
-  readonly #admissions: Admissions;
+  readonly #admissions: PartitionAdmissions;
   readonly #count: number;
   readonly #hold: Lock;
-  #admission: Admission | null = null;
+  #admission: PartitionAdmission | null = null;
   #running = 0;
   #idle: PromiseWithResolvers<void> | null = null;
 
-  constructor(admissions: Admissions, count: number, hold: Lock) {
+  constructor(admissions: PartitionAdmissions, count: number, hold: Lock) {
     this.#admissions = admissions;
     this.#count = count;
     this.#hold = hold;

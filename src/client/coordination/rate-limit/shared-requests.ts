@@ -18,7 +18,7 @@ import { isRefusal } from "../../session/errors.ts";
 import { SharedState } from "../../session/shared-state.ts";
 
 /** Until this many requests are in flight, none waits. */
-const DIRECT_REQUESTS = 2;
+const MAX_UNBATCHED_REQUESTS = 2;
 /** A slow request delays the others for no longer than this. */
 const MAX_WAIT_MS = 5;
 /** Leaves space for the nested transactions within etcd's 128 operations. */
@@ -75,7 +75,7 @@ class SharedRequests {
     const { key, txn, ctx, caller } = request;
     const part: Part = { key, txn, ctx, caller, done: Promise.withResolvers(), inTrace: currentTrace(), sent: "no" };
     this.#waiting.push(part);
-    if (this.#inFlight < DIRECT_REQUESTS) this.#scheduleFlush("afterEvent");
+    if (this.#inFlight < MAX_UNBATCHED_REQUESTS) this.#scheduleFlush("afterEvent");
     else this.#timer ??= this.#store.clock.after(MAX_WAIT_MS, () => this.#flush());
     try {
       return await ctx.race(part.done.promise);

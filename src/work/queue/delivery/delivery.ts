@@ -92,7 +92,7 @@ export class Delivery<T = unknown> {
   get key(): string | null {
     return this.#parts.message.stored.envelope.k ?? null;
   }
-  /** @internal The message's priority, which relays use. */
+  /** @internal The message's priority, which `relay()` forwards. */
   get priority(): number {
     return this.#parts.message.stored.envelope.p;
   }

@@ -8,7 +8,7 @@ import type { DebounceAttempt, Debounced } from "../../storage/debounce.ts";
 import { hasLabels } from "../format/task/labels.ts";
 import type { Job } from "../format/task/record.ts";
 import { fittingParts, jobIn, joinParts, type Part, partOf } from "./collected-input.ts";
-import { type DebouncedSubmission, readPending, type Submissions, submitDebounced, writeTask } from "./debounce.ts";
+import { type DebouncedSubmission, readPending, type Submissions, submitDebounced, writePending } from "./debounce.ts";
 import { validate } from "./submission.ts";
 
 export function submitCollected(submission: DebouncedSubmission): Promise<Debounced> {
@@ -28,7 +28,7 @@ async function write(
   const dueMs = pending?.record.state === "open" ? pending.record.dueMs : undefined;
   const notBefore = joined === undefined ? dueMs : earlier?.notBefore;
   const submission = { ...first, job: { ...first.job, input, notBefore } };
-  return await writeTask(submission, attempt, joined === undefined ? null : pending, first.receipt);
+  return await writePending(submission, attempt, joined === undefined ? null : pending, first.receipt);
 }
 
 /** Sets `ofKey.settled`, and returns their items after those of `earlier`. Returns undefined if `first` can join nothing. */

@@ -46,14 +46,14 @@ async function replacePending(submission: DebouncedSubmission, attempt: Debounce
   const ordering = readRelayOrder(submission);
   const order = ordering instanceof Promise ? await ordering : ordering;
   if (order.duplicateOf !== undefined) return { id: order.duplicateOf, isCollapsed: true };
-  return await writeTask(submission, attempt, await readPending(submission, attempt.marker), order);
+  return await writePending(submission, attempt, await readPending(submission, attempt.marker), order);
 }
 
 /**
  * Writes the submission in the place of `pending`, or as a new task. Returns null if a comparison failed.
  * @param order see `relay-order.ts`; a submission that collects has only its receipt, if any
  */
-export async function writeTask(
+export async function writePending(
   submission: DebouncedSubmission,
   attempt: DebounceAttempt,
   pending: StoredTask | null,

@@ -23,7 +23,7 @@ import { startReads } from "../store/unique-lookups.ts";
 /** An obstacle often ends within a few requests, so a task first waits for it without giving up its claim. */
 const HELD_WAITS_MS = [10, 30, 100, 300];
 /** A former holder that has not ended after this long is not about to. */
-const BRIEF_MS = 1_000;
+const MAX_HELD_AGE_MS = 1_000;
 const MIN_SNOOZE_MS = 250;
 const MAX_SNOOZE_MS = 5_000;
 const REPORTED_MS = 60_000;
@@ -52,7 +52,7 @@ export async function checkUniqueStart(
   { id, record }: Task,
   signal: AbortSignal,
 ): Promise<"run" | "cancelled" | Snooze> {
-  if (record?.state !== "open" || !isChecked(record)) return "run";
+  if (record?.state !== "open" || !needsStartCheck(record)) return "run";
   const { messageId, unique } = record;
   const { store } = typeContext;
   const inbox = unique.isReplaceable === true ? store.databaseServer?.inbox : undefined;
@@ -71,7 +71,7 @@ export async function checkUniqueStart(
 }
 
 /** A task with steps has started, and its key gains no earlier holders, unless a retry has taken that again. */
-function isChecked(record: OpenRecord): record is OpenRecord & { readonly unique: UniqueKey } {
+function needsStartCheck(record: OpenRecord): record is OpenRecord & { readonly unique: UniqueKey } {
   const { unique, hasSteps } = record;
   return unique?.until === "finished" && (!hasSteps || (unique.isReplaceable ?? unique.isRetaken) === true);
 }
@@ -84,7 +84,7 @@ export async function formerWorkAhead(
   ctx: OperationContext,
 ): Promise<TaskReference | undefined> {
   const { store, keys } = typeContext;
-  if (!isChecked(record) || (record.dueMs ?? 0) > store.clock.wallClock() + MAX_SNOOZE_MS) return undefined;
+  if (!needsStartCheck(record) || (record.dueMs ?? 0) > store.clock.wallClock() + MAX_SNOOZE_MS) return undefined;
   const holders = getPrefixOp(keys.formerHolders(record.unique.name), { limit: HOLDERS_PER_READ, maxCount: 0 });
   const found = await readKeys(store, [keys.cancellation(id), holders], ctx);
   if (found.has(keys.cancellation(id))) return undefined;
@@ -112,7 +112,7 @@ async function findObstacle(
     description: `the end of the cancelled task ${JSON.stringify(formerId)}${relation} its unique key: check that task`,
     ageMs: ageOf(messageId),
     // Its run may need this task's slots.
-    isBrief: !needsRun && ageOf(messageId) < BRIEF_MS,
+    isBrief: !needsRun && ageOf(messageId) < MAX_HELD_AGE_MS,
     keepsSlot: !needsRun,
   });
   for (;;) {
