@@ -18,7 +18,9 @@ const TOPICS = {
   ].map((name) => `work/tasks/${name}`),
   Entities: ["entities"],
   Schedules: ["work/schedules"],
-  Queues: ["queue", "relay", "api/interfaces", "handlers/message-", "storage/message-"].map((name) => `work/${name}`),
+  Queues: ["queue", "forwarding", "api/interfaces", "handlers/message-", "storage/message-"].map(
+    (name) => `work/${name}`,
+  ),
   Topics: ["work/topics"],
   "Locks, elections and barriers": ["client/coordination"],
   Partitions: ["client/coordination/partitions"],

@@ -9,18 +9,18 @@ export { bytes, type Codec, type Encoded, json, text } from "../client/kv/codec.
 export type { BuiltInErrorCode, ErrorCode } from "../error-codes.ts";
 export { QuorateError } from "../errors.ts";
 export type * from "../work/api/interfaces.ts";
-export type { ShutdownPolicy } from "../work/handlers/attempts/life-cycle.ts";
-export type { HandlerRetry, RetryFunction } from "../work/handlers/handler-retry.ts";
-export type { MessageFailed } from "../work/handlers/message-failures.ts";
-export { NonRetryableError } from "../work/handlers/non-retryable.ts";
-export type { ReceiveOptions } from "../work/queue/consumer.ts";
 export {
   type Relay,
   type RelayOptions,
   type RelayPublisher,
   type RelayTarget,
   relay,
-} from "../work/relay/relay.ts";
+} from "../work/forwarding/relay.ts";
+export type { ShutdownPolicy } from "../work/handlers/attempts/life-cycle.ts";
+export type { HandlerRetry, RetryFunction } from "../work/handlers/handler-retry.ts";
+export type { MessageFailed } from "../work/handlers/message-failures.ts";
+export { NonRetryableError } from "../work/handlers/non-retryable.ts";
+export type { ReceiveOptions } from "../work/queue/consumer.ts";
 export type { TopicFrom } from "../work/topics/offset.ts";
 export type { Published, PublishOptions } from "../work/topics/publisher.ts";
 export type { TopicDeadLetter } from "../work/topics/topic-dead-letters.ts";

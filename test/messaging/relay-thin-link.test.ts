@@ -4,7 +4,7 @@ import { MemoryWorld } from "../../src/client/connection/testing/memory-world.ts
 import type { CallOptions } from "../../src/client/context/call-options.ts";
 import { OperationContext } from "../../src/client/context/operation-context.ts";
 import { STORE_QUEUE } from "../../src/work/api/capabilities.ts";
-import { type RelayTarget, relay } from "../../src/work/relay/relay.ts";
+import { type RelayTarget, relay } from "../../src/work/forwarding/relay.ts";
 import { addClient } from "../jobs/program.ts";
 
 test("a relay moves a large message whose send needs more than the first timeout", async () => {

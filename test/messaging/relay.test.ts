@@ -10,8 +10,8 @@ import { GrpcStatus, QuorateError } from "../../src/errors.ts";
 import { invalidArgument } from "../../src/shared/arguments/check.ts";
 import { STORE_QUEUE } from "../../src/work/api/capabilities.ts";
 import type { MessageCapabilities } from "../../src/work/api/interfaces.ts";
+import { type RelayTarget, relay } from "../../src/work/forwarding/relay.ts";
 import type { SendOptions } from "../../src/work/queue/store/send-options.ts";
-import { type RelayTarget, relay } from "../../src/work/relay/relay.ts";
 import { addClient } from "../jobs/program.ts";
 
 const EMPTY = { ready: 0, grouped: 0, delayed: 0, held: 0, dead: 0 };

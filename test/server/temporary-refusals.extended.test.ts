@@ -11,7 +11,7 @@ import {
   AlarmType,
   Maintenance,
 } from "../../src/shared/wire/gen/etcdserverpb/maintenance_pb.ts";
-import { relay } from "../../src/work/relay/relay.ts";
+import { relay } from "../../src/work/forwarding/relay.ts";
 import { ClusterUnderTest } from "../support/cluster.ts";
 import { eventually } from "../support/eventually.ts";
 import { missingTarget, type TargetName } from "../support/target.ts";

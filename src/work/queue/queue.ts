@@ -46,14 +46,14 @@ import { batchSettings } from "../handlers/batches/options.ts";
 import type { Registry } from "../handlers/earlier-clients.ts";
 import { HandlerState } from "../handlers/handler-state.ts";
 import { countWorkers, type WorkerInfo, workersOf } from "../handlers/worker-registry.ts";
-import { delayedPages } from "../relay/delayed.ts";
-import type { ForwardingSource } from "../relay/source.ts";
 import { rejectDebounceWithId } from "../storage/debounce.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
 import { Consumer, type ConsumerOptions } from "./consumer.ts";
 import { DeadLetters } from "./dead-letters.ts";
+import { delayedPages } from "./delayed-pages.ts";
 import { type ClaimOptions, CONSUMER, type ConsumerParts } from "./delivery/consumer-options.ts";
 import type { Delivery } from "./delivery/delivery.ts";
+import type { ForwardingSource } from "./forwarding-source.ts";
 import {
   BATCH_PROCESSING,
   type BatchProcessorOptions,

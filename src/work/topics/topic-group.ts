@@ -23,6 +23,7 @@ import { bytesOf } from "../../shared/wire/byte-string.ts";
 import { type ByteString, type Compare, type RequestOp, SortOrder } from "../../shared/wire/kv.ts";
 import { type BatchOptions, batchSettings } from "../handlers/batches/options.ts";
 import type { HandlerState } from "../handlers/handler-state.ts";
+import type { ForwardingSource } from "../queue/forwarding-source.ts";
 import {
   BATCH_PROCESSING,
   type MessageBatchHandler,
@@ -30,7 +31,6 @@ import {
   Processor,
   type ProcessorOptions,
 } from "../queue/processor.ts";
-import type { ForwardingSource } from "../relay/source.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
 import { BEGINNING, offsetBeforeTime, parseOffset, previousOffset, type TopicFrom } from "./offset.ts";
 import { TOPIC_CONSUMER, TopicConsumer, type TopicConsumerOptions } from "./topic-consumer.ts";

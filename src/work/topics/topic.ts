@@ -38,7 +38,7 @@ import { EncryptionMark } from "../encryption/encryption-mark.ts";
 import { rawCodecOf } from "../encryption/message-encryption.ts";
 import { HandlerState } from "../handlers/handler-state.ts";
 import { warnIfLasting } from "../handlers/retried-errors.ts";
-import type { ForwardingSource } from "../relay/source.ts";
+import type { ForwardingSource } from "../queue/forwarding-source.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
 import { TopicLayout } from "./layout.ts";
 import { PUBLISH, type Published, Publisher, type PublishOptions } from "./publisher.ts";

@@ -2,8 +2,8 @@
 
 import type { CallOptions, Store } from "../../client/connection/store.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import type { ReceiveOptions } from "../queue/consumer.ts";
-import type { Handled } from "../queue/processor.ts";
+import type { ReceiveOptions } from "./consumer.ts";
+import type { Handled } from "./processor.ts";
 
 /** The parts of a message that are copied to the target. */
 export interface ForwardedMessage {

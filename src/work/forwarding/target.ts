@@ -4,8 +4,8 @@ import type { CallOptions } from "../../client/connection/store.ts";
 import type { Clock } from "../../environment.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import type { MessageCapabilities, MessageQueue, MessageTopic } from "../api/interfaces.ts";
+import type { ForwardedMessage } from "../queue/forwarding-source.ts";
 import { DEFAULT_PRIORITY } from "../queue/store/send-options.ts";
-import type { ForwardedMessage } from "./source.ts";
 
 /** A queue or topic of any backend. Its codec is not used. */
 export type RelayTarget = MessageQueue<never, unknown> | MessageTopic<never, unknown>;

@@ -6,11 +6,11 @@ import { hasCode } from "../../client/context/operation-context.ts";
 import { deleteOp, isCreatedAt, prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import { bytesOf } from "../../shared/wire/byte-string.ts";
 import type { KeyValue, RangeRequest } from "../../shared/wire/kv.ts";
-import { cleanupOps } from "../queue/store/entry.ts";
-import { decodeStored } from "../queue/store/envelope.ts";
-import { type Layout, messageIdOf } from "../queue/store/layout.ts";
 import { readChunks } from "../storage/chunks.ts";
-import type { DelayedMessage } from "./source.ts";
+import type { DelayedMessage } from "./forwarding-source.ts";
+import { cleanupOps } from "./store/entry.ts";
+import { decodeStored } from "./store/envelope.ts";
+import { type Layout, messageIdOf } from "./store/layout.ts";
 
 /**
  * Messages that are due within this many ms are left to the relay's consumer, because racing with it would duplicate

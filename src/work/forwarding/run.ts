@@ -19,8 +19,8 @@ import { outsideTrace } from "../../shared/tracing/context.ts";
 import { endsDelivery } from "../api/errors.ts";
 import type { MessageProcessor } from "../api/interfaces.ts";
 import { FailureLog } from "../handlers/failure-log.ts";
+import type { DelayedMessage, ForwardedMessage, ForwardingSource, SourceMessage } from "../queue/forwarding-source.ts";
 import { SendMonitor } from "./send-monitor.ts";
-import type { DelayedMessage, ForwardedMessage, ForwardingSource, SourceMessage } from "./source.ts";
 import { createSender, type RelayPublisher, type RelayTarget, type Send } from "./target.ts";
 
 /** Options of `relay`. */
