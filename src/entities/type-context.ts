@@ -5,7 +5,7 @@ import { handleIfPromise } from "../client/kv/codec-calls.ts";
 import { invalidArgument } from "../shared/arguments/check.ts";
 import { registryOf } from "../shared/arguments/classes.ts";
 import { type MethodRun, runAs } from "../shared/arguments/method-guard.ts";
-import { checkFormat, checkPlaintext } from "../work/queue/store/format-version.ts";
+import { checkFormat, checkPlaintext } from "../work/storage/format-version.ts";
 import type { Tasks, TaskType } from "../work/tasks/tasks.ts";
 import type { OverdueCheck } from "./background/overdue-check.ts";
 import { messageTasks, type WakeInput, wakeTasks } from "./background/task-types.ts";

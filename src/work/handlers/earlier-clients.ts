@@ -10,7 +10,7 @@ import { prefixEnd, rangeRequest } from "../../client/kv/requests.ts";
 import type { SessionSource } from "../../client/session/session.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
-import type { Layout } from "../queue/store/layout.ts";
+import type { Layout } from "../storage/layout.ts";
 import { decodeRegistration } from "./worker-registry.ts";
 
 /** Gives a `close()` that the reload does not await time to unregister its workers. */

@@ -5,7 +5,7 @@ import type { OperationContext } from "../../client/context/operation-context.ts
 import { monitorWait, type WaitCause, type WaitHost } from "../../client/context/stuck-waits.ts";
 import { getPrefixOp, readNamed } from "../../client/kv/multi-read.ts";
 import { getOp } from "../../client/kv/requests.ts";
-import type { Layout } from "../queue/store/layout.ts";
+import type { Layout } from "../storage/layout.ts";
 import { sampleWorkerOp, totalOutage } from "./outages/registered-outages.ts";
 
 /**

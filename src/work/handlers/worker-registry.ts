@@ -18,7 +18,7 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, LeaseId } from "../../shared/wire/kv.ts";
-import { FORMAT_VERSION, Layout } from "../queue/store/layout.ts";
+import { FORMAT_VERSION, Layout } from "../storage/layout.ts";
 
 /** Why a worker has stopped claiming tasks. */
 export interface WorkerOutage {

@@ -21,10 +21,10 @@ import type { ByteString, KeyValue, RangeRequest } from "../../shared/wire/kv.ts
 import { openReason } from "../encryption/message-encryption.ts";
 import { BULK, type BulkOptions, changeKeys, commitAll } from "../storage/bulk.ts";
 import { readChunks } from "../storage/chunks.ts";
+import { formatGuard } from "../storage/format-version.ts";
+import { type Layout, messageIdOf } from "../storage/layout.ts";
 import { cleanupOps, entryOf } from "./store/entry.ts";
 import { decodeStored, encodeStored } from "./store/envelope.ts";
-import { formatGuard } from "./store/format-version.ts";
-import { type Layout, messageIdOf } from "./store/layout.ts";
 import { advancePastConflict, conflictReads } from "./store/promotion.ts";
 import { deletion } from "./store/purge.ts";
 import { replayLetters } from "./store/replay.ts";

@@ -7,10 +7,10 @@ import { deleteOp, isCreatedAt, prefixEnd, rangeRequest } from "../../client/kv/
 import { bytesOf } from "../../shared/wire/byte-string.ts";
 import type { KeyValue, RangeRequest } from "../../shared/wire/kv.ts";
 import { readChunks } from "../storage/chunks.ts";
+import { type Layout, messageIdOf } from "../storage/layout.ts";
 import type { DelayedMessage } from "./forwarding-source.ts";
 import { cleanupOps } from "./store/entry.ts";
 import { decodeStored } from "./store/envelope.ts";
-import { type Layout, messageIdOf } from "./store/layout.ts";
 
 /**
  * Messages that are due within this many ms are left to the relay's consumer, because racing with it would duplicate

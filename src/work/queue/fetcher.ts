@@ -14,6 +14,7 @@ import { MAX_BATCH_WRITES } from "../../client/session/txn-batcher.ts";
 import type { Clock } from "../../environment.ts";
 import { type ClaimControl, type Throttle, UNTHROTTLED } from "../handlers/outages/throttle.ts";
 import type { ReceiveBuffer } from "../handlers/receive-buffer.ts";
+import { messageIdOf } from "../storage/layout.ts";
 import type { ClaimedMessage } from "./claims/claimer.ts";
 import { NO_SLOT, type ScanResult } from "./claims/scanner.ts";
 import type { Delivery } from "./delivery/delivery.ts";
@@ -23,7 +24,6 @@ import type { IdlePartitions } from "./fleet/partitions.ts";
 import { Polling } from "./fleet/polling.ts";
 import { jittered } from "./fleet/shared-poll.ts";
 import { Registration, type RegistrationOptions } from "./registration.ts";
-import { messageIdOf } from "./store/layout.ts";
 import { promote } from "./store/promotion.ts";
 
 export interface FetcherOptions extends RegistrationOptions {

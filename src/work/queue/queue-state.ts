@@ -7,10 +7,10 @@ import { SharedTable } from "../../client/session/shared-state.ts";
 import type { TtlLeases } from "../../client/session/ttl-leases.ts";
 import type { HandlerState } from "../handlers/handler-state.ts";
 import type { WaitingSubmissions } from "../storage/debounce.ts";
+import type { Layout } from "../storage/layout.ts";
 import type { EagerConsumer } from "./eager/eager-consumer.ts";
 import type { Capacity } from "./send/capacity.ts";
 import { newWriter, type SendState, type Writer } from "./send/send-state.ts";
-import type { Layout } from "./store/layout.ts";
 import { StoredSettings } from "./store/stored-settings.ts";
 
 export class QueueState implements SendState {

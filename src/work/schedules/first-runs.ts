@@ -5,7 +5,7 @@ import { monitorWait, type WaitCause } from "../../client/context/stuck-waits.ts
 import { namePrefix } from "../../client/kv/names.ts";
 import { rangeRequest } from "../../client/kv/requests.ts";
 import { unservedCause } from "../handlers/wait-causes.ts";
-import { Layout } from "../queue/store/layout.ts";
+import { Layout } from "../storage/layout.ts";
 import { PAUSED_AT } from "./bounds.ts";
 import { keyOf, tryDecodeSchedule } from "./stored-schedule.ts";
 

@@ -13,8 +13,8 @@ import { getPrefixOp } from "../../client/kv/multi-read.ts";
 import { namePrefix } from "../../client/kv/names.ts";
 import type { ByteString, ResponseOp } from "../../shared/wire/kv.ts";
 import { unservedCause } from "../handlers/wait-causes.ts";
-import { Layout } from "../queue/store/layout.ts";
 import type { ExtraOps } from "../queue/store/new-message.ts";
+import { Layout } from "../storage/layout.ts";
 import type { TaskHandle } from "../tasks/handle.ts";
 import { keyOf, type StoredSchedule } from "./stored-schedule.ts";
 

@@ -1,7 +1,7 @@
 /**
  * What a store may assume about the keys of tasks and queues, `task/<type>//<path>` and `queue/<name>//<path>`, in order to
  * notify fewer clients. It is constant, because a writer applies it for listeners in other processes, of any release.
- * `../tasks/format/task/keys.ts` and `../queue/store/layout.ts` build the keys.
+ * `../tasks/format/task/keys.ts` and `./layout.ts` build the keys.
  */
 export const KEY_PATTERNS: {
   /** The prefix of the keys whose writes are routed. Those of other keys are broadcast. */

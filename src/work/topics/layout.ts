@@ -92,7 +92,7 @@ export class TopicLayout {
   get partitionCount(): ByteString {
     return `${this.prefix}t`;
   }
-  /** See `../encryption/encryption-mark.ts`. */
+  /** See `../queue/store/encryption-mark.ts`. */
   get format(): ByteString {
     return `${this.prefix}format`;
   }

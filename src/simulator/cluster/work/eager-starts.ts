@@ -1,5 +1,5 @@
-import { messageIdOf } from "../../../work/queue/store/layout.ts";
 import { DEFAULT_PRIORITY } from "../../../work/queue/store/send-options.ts";
+import { messageIdOf } from "../../../work/storage/layout.ts";
 import type { Coverage } from "../coverage.ts";
 import type { CommittedChange, ReferenceHistory } from "../history.ts";
 

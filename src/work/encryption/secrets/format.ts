@@ -10,7 +10,7 @@ import type { Encryption } from "../../../client/kv/encryption.ts";
 import { murmur53 } from "../../../client/placement/murmur3.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { type Stage, stageOf } from "../../queue/store/rollout.ts";
+import { type Stage, stageOf } from "../rollout.ts";
 
 /** An inner part of a key, which reserves no top-level prefix. */
 const segment = (name: string): string => `${name}/`;

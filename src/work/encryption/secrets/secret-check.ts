@@ -18,8 +18,8 @@ import { logOf } from "../../../shared/arguments/warning.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
-import { describeMarked, type Marked } from "../../queue/store/format-version.ts";
-import { stageOf } from "../../queue/store/rollout.ts";
+import { describeMarked, type Marked } from "../../storage/format-version.ts";
+import { stageOf } from "../rollout.ts";
 import { CLIENT_KEYS, type ClientKeys, decodeClientKeys, hashOf, SECRET_ENTRY } from "./format.ts";
 import { idOf, PAGE_KEYS, scanHeaders } from "./headers.ts";
 

@@ -3,7 +3,7 @@
 import type { ReadOptions, Store } from "../../../client/connection/store.ts";
 import { getPrefixOp, readNamed } from "../../../client/kv/multi-read.ts";
 import type { KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
-import type { Layout } from "../../queue/store/layout.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { decodeRegistration, type StoredOutage } from "../worker-registry.ts";
 
 interface Source {

@@ -8,8 +8,8 @@ import type { OperationContext } from "../../../client/context/operation-context
 import type { KeyRange } from "../../../client/kv/list-and-watch.ts";
 import { readKeys } from "../../../client/kv/multi-read.ts";
 import { prefixEnd } from "../../../client/kv/requests.ts";
-import { hiddenPartition } from "../../queue/store/layout.ts";
 import { batchesOf } from "../../storage/bulk.ts";
+import { hiddenPartition } from "../../storage/layout.ts";
 import { scanRange } from "../../tasks/admin/listing/record-scan.ts";
 import { delayRanges, taskOfMessage } from "../../tasks/admin/listing/sources.ts";
 import { decodeRecord } from "../../tasks/format/task/format.ts";

@@ -7,12 +7,12 @@ import { isRefusal } from "../../../client/session/errors.ts";
 import type { TxnBatcher, WriteResult } from "../../../client/session/txn-batcher.ts";
 import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Starts } from "../../handlers/starts.ts";
+import { formatGuard } from "../../storage/format-version.ts";
+import { hiddenPartition, type Layout, messageIdOf } from "../../storage/layout.ts";
 import { type ClaimedCount, claimCountOp, firstCountOp, readPriorCount } from "../store/attempt-count.ts";
 import { Claim } from "../store/claim.ts";
 import type { StoredMessage } from "../store/delivery-parts.ts";
 import { decodeLenient } from "../store/envelope.ts";
-import { formatGuard } from "../store/format-version.ts";
-import { hiddenPartition, type Layout, messageIdOf } from "../store/layout.ts";
 import type { LimitedClaims, PreparedClaim } from "./limited-claims.ts";
 
 /** A successfully claimed message. */

@@ -5,10 +5,10 @@
 import type { OperationContext } from "../../../client/context/operation-context.ts";
 import { comparison, deleteOp } from "../../../client/kv/requests.ts";
 import type { TxnBatcher } from "../../../client/session/txn-batcher.ts";
+import { formatGuard } from "../../storage/format-version.ts";
+import { type Layout, visiblePartition } from "../../storage/layout.ts";
 import type { Partitions } from "../fleet/partitions.ts";
 import type { RosterWriter } from "../fleet/roster-writer.ts";
-import { formatGuard } from "../store/format-version.ts";
-import { type Layout, visiblePartition } from "../store/layout.ts";
 import type { PauseState } from "../store/pause.ts";
 import type { Claimed, Claimer } from "./claimer.ts";
 import { TicketRanking } from "./ticket-ranking.ts";

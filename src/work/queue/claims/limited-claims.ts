@@ -16,10 +16,10 @@ import { comparison, getOp, isCreatedAt, putOp, rangeAt } from "../../../client/
 import { isRefusal } from "../../../client/session/errors.ts";
 import type { TxnBatcher, WriteResult } from "../../../client/session/txn-batcher.ts";
 import type { KeyValue, RequestOp, ResponseOp, TxnRequest } from "../../../shared/wire/kv.ts";
+import { formatGuard } from "../../storage/format-version.ts";
+import { type Layout, messageIdOf } from "../../storage/layout.ts";
 import type { Partitions } from "../fleet/partitions.ts";
 import type { RosterWriter } from "../fleet/roster-writer.ts";
-import { formatGuard } from "../store/format-version.ts";
-import { type Layout, messageIdOf } from "../store/layout.ts";
 
 type Writes = Pick<TxnRequest, "compare" | "success">;
 

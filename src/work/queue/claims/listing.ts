@@ -1,8 +1,8 @@
 /** The unclaimed messages and message groups that a scan has found, and the order in which to claim them. Does no I/O. */
 import type { Random } from "../../../environment.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
+import { type Layout, messageIdOf, visiblePartition } from "../../storage/layout.ts";
 import type { Arrival } from "../fleet/partitions.ts";
-import { type Layout, messageIdOf, visiblePartition } from "../store/layout.ts";
 import type { Candidate, MessageCandidate } from "./claimer.ts";
 
 interface Page {

@@ -9,7 +9,7 @@
  *     a round: sweep own partitions to their ends ─▶ sweep the others, whose owners may be busy ─▶ reset the cursors
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { messageIdOf } from "../store/layout.ts";
+import { messageIdOf } from "../../storage/layout.ts";
 import type { Candidate } from "./claimer.ts";
 
 /** Fewer repeats than this keep their position before newer messages. */

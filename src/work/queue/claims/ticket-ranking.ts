@@ -6,9 +6,9 @@
  * A consumer that does not watch the tickets sets no timer: its scans find the messages that their owners have left.
  */
 import type { Clock, Scheduled } from "../../../environment.ts";
+import { visiblePartition } from "../../storage/layout.ts";
 import { TICKET_OWNER_MS } from "../fleet/delays.ts";
 import type { Partitions } from "../fleet/partitions.ts";
-import { visiblePartition } from "../store/layout.ts";
 import { type AdmissionTicket, MAX_RANKED_TICKETS, type Tickets } from "./tickets.ts";
 
 /** How long a consumer acts as a partition's owner after replacing it, unless it loses a claim there. */

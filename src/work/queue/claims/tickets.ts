@@ -7,7 +7,7 @@
  * A ticket is only a hint. If its message has moved, the claim fails. A message without one is found by a scan. Does no I/O.
  */
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { type Layout, LOWEST_PRIORITY, messageIdOf } from "../store/layout.ts";
+import { type Layout, LOWEST_PRIORITY, messageIdOf } from "../../storage/layout.ts";
 import type { MessageLocation } from "../store/new-message.ts";
 import type { MessageCandidate } from "./claimer.ts";
 

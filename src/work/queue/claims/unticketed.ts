@@ -15,8 +15,8 @@ import type { OperationContext } from "../../../client/context/operation-context
 import { getPrefixOp, type Reads, type Results } from "../../../client/kv/multi-read.ts";
 import { getOp, prefixEnd } from "../../../client/kv/requests.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
+import { type Layout, LOWEST_PRIORITY, visiblePartition } from "../../storage/layout.ts";
 import type { Partitions } from "../fleet/partitions.ts";
-import { type Layout, LOWEST_PRIORITY, visiblePartition } from "../store/layout.ts";
 import type { Candidate, Claimed, MessageCandidate } from "./claimer.ts";
 import { findUnclaimed } from "./listing.ts";
 import { Rotation, type Sweep } from "./rotation.ts";

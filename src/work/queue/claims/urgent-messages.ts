@@ -7,7 +7,7 @@
 import { getPrefixOp, type Reads, type Results } from "../../../client/kv/multi-read.ts";
 import { getOp } from "../../../client/kv/requests.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
-import { type Layout, messageIdOf } from "../store/layout.ts";
+import { type Layout, messageIdOf } from "../../storage/layout.ts";
 import { DEFAULT_PRIORITY } from "../store/send-options.ts";
 import type { MessageCandidate } from "./claimer.ts";
 import { unclaimedMessages } from "./listing.ts";

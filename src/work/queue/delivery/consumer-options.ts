@@ -8,11 +8,11 @@ import type { ByteString } from "../../../shared/wire/kv.ts";
 import { pollInterval, prefetchCount } from "../../api/option-rules.ts";
 import type { HandlerState } from "../../handlers/handler-state.ts";
 import type { SharedSlots } from "../../handlers/shared-limit.ts";
+import type { Layout } from "../../storage/layout.ts";
 import type { ClaimLimit } from "../claims/limited-claims.ts";
 import type { Tickets } from "../claims/tickets.ts";
 import type { AnnouncedSettings } from "../fleet/registry-entry.ts";
 import type { AttemptRules } from "../store/attempt-count.ts";
-import type { Layout } from "../store/layout.ts";
 
 /** Options of `Queue.consumer`. */
 export interface ConsumerOptions {

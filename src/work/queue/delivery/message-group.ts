@@ -22,12 +22,12 @@ import {
   rangeRequest,
 } from "../../../client/kv/requests.ts";
 import type { KeyValue } from "../../../shared/wire/kv.ts";
+import { type Layout, messageIdOf } from "../../storage/layout.ts";
 import type { ClaimedGroup } from "../claims/claimer.ts";
 import { MIN_REPEATS } from "../claims/rotation.ts";
 import { type ClaimedCount, claimCountOp, readPriorCount } from "../store/attempt-count.ts";
 import type { Settlement, StoredMessage } from "../store/delivery-parts.ts";
 import { decodeLenient } from "../store/envelope.ts";
-import { type Layout, messageIdOf } from "../store/layout.ts";
 
 const PAGE_SIZE = 16;
 /** The claim is released after this many messages, so that other groups are not starved. */

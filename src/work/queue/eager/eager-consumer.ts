@@ -13,13 +13,13 @@ import type { TxnBatcher, WriteResult } from "../../../client/session/txn-batche
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { warnIfLasting } from "../../handlers/retried-errors.ts";
 import type { Starts } from "../../handlers/starts.ts";
+import { type Layout, messageIdOf } from "../../storage/layout.ts";
 import type { ClaimedMessage } from "../claims/claimer.ts";
 import type { PrefetchWindow } from "../delivery/prefetch-window.ts";
 import type { IdlePartitions } from "../fleet/partitions.ts";
 import { firstCountOp } from "../store/attempt-count.ts";
 import { Claim } from "../store/claim.ts";
 import { decodeLenient } from "../store/envelope.ts";
-import { type Layout, messageIdOf } from "../store/layout.ts";
 import { handoffOp, idleConditions, type ReadyMessage } from "./handoff-op.ts";
 
 /** Commits a send, with `claimOp` as its last operation. */

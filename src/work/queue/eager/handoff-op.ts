@@ -2,8 +2,8 @@
 
 import { comparison, isAbsent, putOp } from "../../../client/kv/requests.ts";
 import type { ByteString, Compare, LeaseId, RequestOp } from "../../../shared/wire/kv.ts";
+import { isHidden, type Layout, messageIdOf } from "../../storage/layout.ts";
 import type { IdlePartitions } from "../fleet/partitions.ts";
-import { isHidden, type Layout, messageIdOf } from "../store/layout.ts";
 
 /** A new message that any consumer may claim at once. */
 export interface ReadyMessage {

@@ -17,7 +17,7 @@ import { murmur3 } from "../../../client/placement/murmur3.ts";
 import { MAX_WEIGHT, type Placement, type PlacementNode } from "../../../client/placement/placement.ts";
 import { rendezvous } from "../../../client/placement/rendezvous.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
-import type { Layout } from "../store/layout.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { DELAYS, type Duty } from "./delays.ts";
 import { Roster } from "./roster.ts";
 

@@ -17,7 +17,7 @@ import { prefixEnd, prefixRange } from "../../../client/kv/requests.ts";
 import { inBackground } from "../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { WatchEvent } from "../../../shared/wire/kv.ts";
-import { type Layout, visiblePartition } from "../store/layout.ts";
+import { type Layout, visiblePartition } from "../../storage/layout.ts";
 import type { PauseState } from "../store/pause.ts";
 import { countConsumer, hasManyConsumers } from "./consumer-count.ts";
 import type { Partitions } from "./partitions.ts";

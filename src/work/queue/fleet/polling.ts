@@ -2,7 +2,7 @@
 
 import type { Store } from "../../../client/connection/store.ts";
 import type { Scheduled } from "../../../environment.ts";
-import type { Layout } from "../store/layout.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { hasManyConsumers } from "./consumer-count.ts";
 import type { Partitions } from "./partitions.ts";
 import { type IdleConsumer, jittered, sharedPoll } from "./shared-poll.ts";

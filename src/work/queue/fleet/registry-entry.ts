@@ -12,8 +12,8 @@ import type { TxnBatcher } from "../../../client/session/txn-batcher.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import type { Throttle } from "../../handlers/outages/throttle.ts";
 import { encodeRegistration } from "../../handlers/worker-registry.ts";
-import { formatGuard } from "../store/format-version.ts";
-import type { Layout } from "../store/layout.ts";
+import { formatGuard } from "../../storage/format-version.ts";
+import type { Layout } from "../../storage/layout.ts";
 import type { FleetView, Registry } from "./fleet-view.ts";
 
 export interface RegistryEntryOptions {

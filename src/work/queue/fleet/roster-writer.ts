@@ -4,8 +4,8 @@ import { BACKGROUND_CALLER, type Caller } from "../../../client/context/caller.t
 import { comparison, putOp } from "../../../client/kv/requests.ts";
 import type { TxnBatcher } from "../../../client/session/txn-batcher.ts";
 import type { ByteString, TxnRequest } from "../../../shared/wire/kv.ts";
-import { formatGuard } from "../store/format-version.ts";
-import type { Layout } from "../store/layout.ts";
+import { formatGuard } from "../../storage/format-version.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { hasManyConsumers } from "./consumer-count.ts";
 import type { Partitions } from "./partitions.ts";
 import { encodeRoute } from "./passes.ts";

@@ -14,8 +14,8 @@ import type { Deferral, Scheduled } from "../../../environment.ts";
 import { inBackground } from "../../../shared/arguments/background.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
 import type { Compare } from "../../../shared/wire/kv.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { censusOf, censusReads, isEmpty } from "../store/census.ts";
-import type { Layout } from "../store/layout.ts";
 import type { Partitions } from "./partitions.ts";
 import type { Sample } from "./sample.ts";
 

@@ -8,8 +8,8 @@ import { putOp } from "../../../client/kv/requests.ts";
 import type { BatchedWrite } from "../../../client/session/txn-batcher.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { isChunked } from "../../storage/chunks.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { entryOf } from "../store/entry.ts";
-import type { Layout } from "../store/layout.ts";
 import type { ExtraOps, MessageLocation, NewMessage } from "../store/new-message.ts";
 
 /** Larger messages gain little, and as one call they could be slow enough for the warning about a stalled call. */

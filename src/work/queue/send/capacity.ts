@@ -22,7 +22,7 @@ import { PreliminaryRequest } from "../../../client/session/preliminary-request.
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { queueFull } from "../../api/errors.ts";
 import { unservedCause } from "../../handlers/wait-causes.ts";
-import type { Layout } from "../store/layout.ts";
+import type { Layout } from "../../storage/layout.ts";
 
 const ALLOWANCE_DIVISOR = 4;
 /** How long a count stays valid, in ms. Other clients may fill the queue in the meantime. */

@@ -31,11 +31,11 @@ import {
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import { type Chunks, isChunked, putChunks, splitPayload } from "../../storage/chunks.ts";
 import { rejectDebounceInTransaction } from "../../storage/debounce.ts";
+import { formatGuard, plaintextGuard } from "../../storage/format-version.ts";
+import { hiddenPartition, type Layout, sequenceOf } from "../../storage/layout.ts";
 import type { ReadyMessage } from "../eager/handoff-op.ts";
 import { entryOf } from "../store/entry.ts";
 import { encodeStored } from "../store/envelope.ts";
-import { formatGuard, plaintextGuard } from "../store/format-version.ts";
-import { hiddenPartition, type Layout, sequenceOf } from "../store/layout.ts";
 import {
   type ExtraOps,
   type MessageLocation,

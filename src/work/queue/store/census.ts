@@ -2,7 +2,7 @@
 
 import { getPrefixOp, type Results } from "../../../client/kv/multi-read.ts";
 import type { RequestOp } from "../../../shared/wire/kv.ts";
-import { type Layout, visiblePartition } from "./layout.ts";
+import { type Layout, visiblePartition } from "../../storage/layout.ts";
 
 /** Bounds the keys that the store visits for each count. */
 const MAX_COUNT = 512;

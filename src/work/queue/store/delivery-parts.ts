@@ -4,10 +4,10 @@ import type { Store } from "../../../client/connection/store.ts";
 import type { Encryption } from "../../../client/kv/encryption.ts";
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
 import type { Starts } from "../../handlers/starts.ts";
+import type { Layout } from "../../storage/layout.ts";
 import type { AttemptCount } from "./attempt-count.ts";
 import type { Claim } from "./claim.ts";
 import type { DecodedMessage } from "./envelope.ts";
-import type { Layout } from "./layout.ts";
 
 /** A message as read from the store, with its key and ID. */
 export interface StoredMessage {

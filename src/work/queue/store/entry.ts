@@ -3,8 +3,8 @@
 import { deleteOp, getOp, isAbsent, prefixEnd } from "../../../client/kv/requests.ts";
 import type { WakeHint } from "../../../client/session/combine-writes.ts";
 import type { ByteString, Compare, RequestOp } from "../../../shared/wire/kv.ts";
+import { isHidden, type Layout } from "../../storage/layout.ts";
 import type { Envelope } from "./envelope.ts";
-import { isHidden, type Layout } from "./layout.ts";
 
 /** The key at which a message is enqueued, with the comparisons and notifications for that write. */
 export interface QueueEntry {

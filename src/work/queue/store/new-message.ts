@@ -3,10 +3,10 @@
 import type { StagedPut, StagedWrite } from "../../../client/kv/staging.ts";
 import { assert } from "../../../errors.ts";
 import type { ByteString, Compare, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
+import type { Layout } from "../../storage/layout.ts";
 import type { Claim } from "./claim.ts";
 import { entryOf } from "./entry.ts";
 import { type Envelope, encodeStored } from "./envelope.ts";
-import type { Layout } from "./layout.ts";
 
 /** Additional operations that are committed atomically with a message, and the comparisons that must hold for both. */
 export interface ExtraOps {

@@ -10,10 +10,10 @@ import { deleteOp, getOp, isCreatedAt, putOp, rangeAt, rangeRequest } from "../.
 import type { TxnBatcher, WriteResult } from "../../../client/session/txn-batcher.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
 import type { FailureLog } from "../../handlers/failure-log.ts";
+import { formatGuard } from "../../storage/format-version.ts";
+import { type Layout, messageIdOf, sequenceOf } from "../../storage/layout.ts";
 import { entryOf, type QueueEntry } from "./entry.ts";
 import { decodeLenient, encodeStored } from "./envelope.ts";
-import { formatGuard } from "./format-version.ts";
-import { type Layout, messageIdOf, sequenceOf } from "./layout.ts";
 import { returnTicketOps } from "./return-ticket.ts";
 
 const MAX_BATCH = 32;

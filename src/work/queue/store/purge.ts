@@ -16,7 +16,7 @@ import {
   commitEach,
   oneOrMore,
 } from "../../storage/bulk.ts";
-import { type Layout, messageIdOf } from "./layout.ts";
+import { type Layout, messageIdOf } from "../../storage/layout.ts";
 
 /** Options of `Queue.purge`. */
 export interface QueuePurgeOptions extends BulkOptions {

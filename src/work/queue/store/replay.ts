@@ -8,9 +8,9 @@ import { deleteOp, isCreatedAt, putOp, rangeAt } from "../../../client/kv/reques
 import { BYTES_PER_TXN, type WakeUps, wakeOps } from "../../../client/session/combine-writes.ts";
 import type { ByteString, KeyValue, RequestOp } from "../../../shared/wire/kv.ts";
 import { readValues } from "../../storage/bulk.ts";
+import { type Layout, messageIdOf, sequenceOf } from "../../storage/layout.ts";
 import { entryOf, type QueueEntry } from "./entry.ts";
 import { decodeLenient, encodeStored } from "./envelope.ts";
-import { type Layout, messageIdOf, sequenceOf } from "./layout.ts";
 
 /** A letter takes up to four writes, and etcd allows 128 operations in a transaction. */
 const LETTERS_PER_TXN = 30;

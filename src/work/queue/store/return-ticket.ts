@@ -8,8 +8,8 @@
 
 import { putOp } from "../../../client/kv/requests.ts";
 import type { ByteString, RequestOp } from "../../../shared/wire/kv.ts";
+import type { Layout } from "../../storage/layout.ts";
 import type { Envelope } from "./envelope.ts";
-import type { Layout } from "./layout.ts";
 
 /** Returns no write unless the task was admitted with a ticket and a slot. */
 export function returnTicketOps(layout: Layout, { t, l, p }: Envelope, messageId: ByteString): readonly RequestOp[] {

@@ -7,7 +7,7 @@ import * as is from "../../../shared/arguments/rules.ts";
 import { delay } from "../../../shared/arguments/times.ts";
 import { messageHeaders } from "../../api/option-rules.ts";
 import { type DebounceOptions, debounceOptions } from "../../storage/debounce.ts";
-import { LOWEST_PRIORITY } from "./layout.ts";
+import { LOWEST_PRIORITY } from "../../storage/layout.ts";
 
 /** Options of `Queue.send` and `Queue.sendAll`. */
 export interface SendOptions extends CallOptions {

@@ -15,10 +15,10 @@ import { type Reads, type Results, readNamed } from "../../../client/kv/multi-re
 import { getOp, prefixEnd, rangeRequest } from "../../../client/kv/requests.ts";
 import { PreliminaryRequest, patiently } from "../../../client/session/preliminary-request.ts";
 import type { ByteString, KeyValue, RangeResult, RequestOp } from "../../../shared/wire/kv.ts";
+import { ROLLOUT, recordRollout, type Stage, stageOf, writeStage } from "../../encryption/rollout.ts";
 import { SecretCheck } from "../../encryption/secrets/secret-check.ts";
 import { endsWithin } from "../../handlers/shutdown.ts";
-import { checkPlaintext, ENCRYPTED_FORMAT, type Marked } from "./format-version.ts";
-import { ROLLOUT, recordRollout, type Stage, stageOf, writeStage } from "./rollout.ts";
+import { checkPlaintext, ENCRYPTED_FORMAT, type Marked } from "../../storage/format-version.ts";
 
 const LOAD_TIMEOUT_MS = 10_000;
 const PAUSE_AFTER_FAILURE_MS = 60_000;

@@ -3,8 +3,8 @@
 import { comparison, isAbsent } from "../../../client/kv/requests.ts";
 import type { ByteString, Compare, KeyValue } from "../../../shared/wire/kv.ts";
 import { wasHandedBack } from "../../queue/store/attempt-count.ts";
-import type { Layout } from "../../queue/store/layout.ts";
 import { DEFAULT_PRIORITY } from "../../queue/store/send-options.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { PATHS } from "./steps/step-format.ts";
 import { decodeRecord, storedPartition } from "./task/format.ts";
 import { encodeLimitKey, type TaskKeys } from "./task/keys.ts";

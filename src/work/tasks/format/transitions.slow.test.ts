@@ -3,7 +3,7 @@ import assert from "node:assert/strict";
 import { test } from "node:test";
 import { deleteOp, putOp } from "../../../client/kv/requests.ts";
 import { encodeStored } from "../../queue/store/envelope.ts";
-import { Layout } from "../../queue/store/layout.ts";
+import { Layout } from "../../storage/layout.ts";
 import { absentTask, claimKeyOf, messageKeys, STATE_OF, storedKeys, storedTask } from "./stage.ts";
 import { storedPartition } from "./task/format.ts";
 import { TaskKeys } from "./task/keys.ts";

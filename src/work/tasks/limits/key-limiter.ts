@@ -40,9 +40,9 @@ import {
 } from "../../../shared/wire/kv.ts";
 import type { Tickets } from "../../queue/claims/tickets.ts";
 import { decodeLenient } from "../../queue/store/envelope.ts";
-import { messageIdOf } from "../../queue/store/layout.ts";
 import type { MessageLocation } from "../../queue/store/new-message.ts";
 import { readValues } from "../../storage/bulk.ts";
+import { messageIdOf } from "../../storage/layout.ts";
 import { SharedReads } from "../../storage/shared-reads.ts";
 import { taskAt } from "../format/stage.ts";
 import { decodeSlot, fieldsOf, locationOf, taskIdOf } from "../format/task/format.ts";

@@ -11,7 +11,7 @@ import { getOp, prefixEnd, rangeRequest } from "../../../client/kv/requests.ts";
 import type { Scheduled } from "../../../environment.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import { decodeLenient } from "../../queue/store/envelope.ts";
-import { messageIdOf } from "../../queue/store/layout.ts";
+import { messageIdOf } from "../../storage/layout.ts";
 import type { Change } from "../format/events.ts";
 import { taskAt } from "../format/stage.ts";
 import { fieldsOf, locationOf } from "../format/task/format.ts";

@@ -18,7 +18,7 @@ import { getOp } from "../../../client/kv/requests.ts";
 import type { ByteString, KeyValue } from "../../../shared/wire/kv.ts";
 import type { Delivery } from "../../queue/delivery/delivery.ts";
 import { decodeLenient } from "../../queue/store/envelope.ts";
-import { LOWEST_PRIORITY } from "../../queue/store/layout.ts";
+import { LOWEST_PRIORITY } from "../../storage/layout.ts";
 import { isPermanentError } from "../format/errors.ts";
 import type { Change } from "../format/events.ts";
 import type { Task } from "../format/stage.ts";

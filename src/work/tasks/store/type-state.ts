@@ -12,7 +12,7 @@ import { SharedTable } from "../../../client/session/shared-state.ts";
 import type { TtlLeases } from "../../../client/session/ttl-leases.ts";
 import { HandlerState } from "../../handlers/handler-state.ts";
 import { QueueState } from "../../queue/queue-state.ts";
-import type { Layout } from "../../queue/store/layout.ts";
+import type { Layout } from "../../storage/layout.ts";
 import { CompletionWatcher } from "./completion-watcher.ts";
 import { DeadlineLeases } from "./deadline-leases.ts";
 import type { WhenEnded } from "./options/when-ended.ts";

@@ -4,7 +4,7 @@ import type { OperationContext } from "../../../client/context/operation-context
 import { getPrefixOp } from "../../../client/kv/multi-read.ts";
 import { getOp, rangeAt } from "../../../client/kv/requests.ts";
 import type { KeyValue, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
-import type { Layout } from "../../queue/store/layout.ts";
+import type { Layout } from "../../storage/layout.ts";
 import type { TypeLimits } from "./options/options.ts";
 import { decodeSettings } from "./options/type-settings.ts";
 import type { TaskTypeContext } from "./type-context.ts";

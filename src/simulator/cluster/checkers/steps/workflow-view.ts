@@ -1,5 +1,5 @@
 /** Joins what the handlers recorded with what the store committed. It is the only part that knows the stored layout. */
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import { rewindIdPath } from "../../../../work/tasks/format/steps/rewind-format.ts";
 import { decodeItem, PATHS, type Step, valueOf } from "../../../../work/tasks/format/steps/step-format.ts";
 import { decodeRecord } from "../../../../work/tasks/format/task/format.ts";

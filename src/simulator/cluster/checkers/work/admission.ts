@@ -2,7 +2,7 @@
  * Checks that a task is claimed only after its dependencies have finished, and that no more tasks with one key are
  * claimed at a time than the key's concurrency limit allows.
  */
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import { KEY_CONCURRENCY, type WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";

@@ -6,7 +6,7 @@
  */
 
 import { PREFETCHED } from "../../../../work/queue/store/attempt-count.ts";
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { WorkChecker } from "../../work/history.ts";
 import { violation } from "../describe.ts";

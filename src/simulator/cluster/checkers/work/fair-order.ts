@@ -7,7 +7,7 @@
  *
  * The count starts again whenever a task that may rightly come first is claimed.
  */
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import type { Coverage } from "../../coverage.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { FAIR_TYPE } from "../../work/history.ts";

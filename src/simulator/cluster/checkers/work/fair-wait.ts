@@ -2,7 +2,7 @@
  * Checks the bound of `perKey.fair`: between a new key's task entering its backlog and its claim, at most three tasks per
  * handler are claimed, besides those of other new keys. That also applies to each retry and snooze.
  */
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import type { Coverage } from "../../coverage.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";

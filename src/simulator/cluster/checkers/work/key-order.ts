@@ -4,7 +4,7 @@
  * they are delivered when due, and replayed ones because they rejoin at the end of their group.
  */
 
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import type { ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { DeliveryRecord, Send, WorkChecker } from "../../work/history.ts";

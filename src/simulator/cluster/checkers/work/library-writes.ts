@@ -4,7 +4,7 @@
  */
 
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import type { EventTime, ReferenceHistory } from "../../history.ts";
 import { type KeyLifetime, lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { DeliveryRecord } from "../../work/history.ts";

@@ -7,7 +7,7 @@
  * receive only messages that were sent.
  */
 
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import type { ReferenceHistory, Violation } from "../../history.ts";
 import { DONE_PREFIX, type WorkChecker, type WorkHistory } from "../../work/history.ts";
 import { violation } from "../describe.ts";

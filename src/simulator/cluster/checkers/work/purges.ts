@@ -2,7 +2,7 @@
  * Checks that a task is deleted only by a purge that selects it, and never while a worker holds it. A purged task does
  * not start again and leaves no key.
  */
-import { messageIdOf } from "../../../../work/queue/store/layout.ts";
+import { messageIdOf } from "../../../../work/storage/layout.ts";
 import type { ReferenceHistory } from "../../history.ts";
 import { lifetimesUnder } from "../../recipes/key-lifetimes.ts";
 import type { Purge, WorkChecker } from "../../work/history.ts";

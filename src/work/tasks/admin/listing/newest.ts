@@ -12,7 +12,7 @@ import { prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
 import type { NextRead } from "../../../../client/kv/value-scan.ts";
 import { badValue } from "../../../../shared/arguments/check.ts";
 import { type ByteString, type KeyValue, SortOrder, SortTarget } from "../../../../shared/wire/kv.ts";
-import { messageIdOf } from "../../../queue/store/layout.ts";
+import { messageIdOf } from "../../../storage/layout.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { isUnindexed } from "./filter.ts";
 import { summarize, type TaskSummary } from "./list.ts";

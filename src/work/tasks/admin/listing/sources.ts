@@ -10,7 +10,7 @@ import { getOp, prefixEnd, prefixRange, rangeRequest } from "../../../../client/
 import type { NextRead } from "../../../../client/kv/value-scan.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { decodeLenient } from "../../../queue/store/envelope.ts";
-import { LOWEST_PRIORITY, messageIdOf } from "../../../queue/store/layout.ts";
+import { LOWEST_PRIORITY, messageIdOf } from "../../../storage/layout.ts";
 import { type KeySpace, STATE_OF, type TaskStage, type TaskState } from "../../format/stage.ts";
 import { decodeRecord } from "../../format/task/format.ts";
 import type { TaskKeys } from "../../format/task/keys.ts";

@@ -25,7 +25,7 @@ import {
 } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import type { ByteString, Compare, RequestOp } from "../../../../shared/wire/kv.ts";
-import { checkPlaintext } from "../../../queue/store/format-version.ts";
+import { checkPlaintext } from "../../../storage/format-version.ts";
 import { sendAlone, sendShared } from "../../../storage/shared-commits.ts";
 import { taskFinished, taskUnknown } from "../../format/errors.ts";
 import {

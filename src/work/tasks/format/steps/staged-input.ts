@@ -15,8 +15,8 @@ import { hex } from "../../../../client/kv/ordered-ids.ts";
 import { deleteOp, prefixEnd, putOp } from "../../../../client/kv/requests.ts";
 import type { ByteString, RequestOp } from "../../../../shared/wire/kv.ts";
 import { encodeStored, type Stored } from "../../../queue/store/envelope.ts";
-import type { Layout } from "../../../queue/store/layout.ts";
 import { CHUNK_BYTES, CHUNKS_PER_READ, MAX_INLINE_BYTES } from "../../../storage/chunks.ts";
+import type { Layout } from "../../../storage/layout.ts";
 
 /** Leaves the commit enough space for the effects. */
 const FIRST_CHUNK_BYTES = MAX_INLINE_BYTES;

@@ -24,8 +24,8 @@ import {
   encodeStored,
   type Stored as StoredMessage,
 } from "../../../queue/store/envelope.ts";
-import { hiddenPartition, isHidden, visiblePartition } from "../../../queue/store/layout.ts";
 import type { MessageLocation } from "../../../queue/store/new-message.ts";
+import { hiddenPartition, isHidden, visiblePartition } from "../../../storage/layout.ts";
 import {
   type Blocked,
   decodeValue,

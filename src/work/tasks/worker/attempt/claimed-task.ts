@@ -12,7 +12,7 @@ import type { ByteString, KeyValue, RequestOp } from "../../../../shared/wire/kv
 import { actionOf, type Facts } from "../../../handlers/attempts/life-cycle.ts";
 import type { Verdict } from "../../../handlers/outages/outage.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
-import { hiddenPartition, isHidden, visiblePartition } from "../../../queue/store/layout.ts";
+import { hiddenPartition, isHidden, visiblePartition } from "../../../storage/layout.ts";
 import { cancelChildrenIn } from "../../admin/changes/cancel.ts";
 import { taskCancelled } from "../../format/errors.ts";
 import type { Change, Finishing, TaskEvent } from "../../format/events.ts";

@@ -10,7 +10,7 @@ import type { QuorateError } from "../../../../errors.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { WarningCode } from "../../../../shared/arguments/warning-codes.ts";
 import type { ByteString } from "../../../../shared/wire/kv.ts";
-import { checkPlaintext, formatGuard } from "../../../queue/store/format-version.ts";
+import { checkPlaintext, formatGuard } from "../../../storage/format-version.ts";
 import { PATHS, valueOf } from "../../format/steps/step-format.ts";
 import { parseCheckpoint } from "../../format/task/format.ts";
 import { notStoredOf } from "../../format/task/large-value.ts";

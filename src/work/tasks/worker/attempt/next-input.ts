@@ -2,7 +2,7 @@
 import { malformed } from "../../../../client/kv/errors.ts";
 import { prefixEnd, rangeRequest } from "../../../../client/kv/requests.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
-import type { Layout } from "../../../queue/store/layout.ts";
+import type { Layout } from "../../../storage/layout.ts";
 import { moveToChunk, type StagedInput, stageInput } from "../../format/steps/staged-input.ts";
 import { encodeJob } from "../../format/task/format.ts";
 import { type Job } from "../../format/task/record.ts";

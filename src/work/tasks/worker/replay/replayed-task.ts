@@ -2,7 +2,7 @@
 
 import { byteStringOfText } from "../../../../shared/wire/byte-string.ts";
 import type { Delivery } from "../../../queue/delivery/delivery.ts";
-import { hiddenPartition } from "../../../queue/store/layout.ts";
+import { hiddenPartition } from "../../../storage/layout.ts";
 import type { StepData } from "../../format/steps/step-format.ts";
 import { withInputTypes } from "../../format/task/format.ts";
 import type { Job } from "../../format/task/record.ts";

@@ -15,7 +15,7 @@ import {
   type WatchPosition,
 } from "../../../../client/kv/scan-and-watch.ts";
 import { outsideTrace } from "../../../../shared/tracing/context.ts";
-import { checkFormat } from "../../../queue/store/format-version.ts";
+import { checkFormat } from "../../../storage/format-version.ts";
 import type { LimitsWatch } from "../../limits/reserve.ts";
 import { isLimit, type Section, type Service } from "../../store/service.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";

@@ -16,7 +16,7 @@ import type { Scheduled } from "../../../../environment.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
 import { TASK_STAGGER_MS } from "../../../queue/fleet/delays.ts";
 import type { FleetView } from "../../../queue/fleet/fleet-view.ts";
-import { LOWEST_PRIORITY } from "../../../queue/store/layout.ts";
+import { LOWEST_PRIORITY } from "../../../storage/layout.ts";
 import { type BlockedDependant, type FinishedDependency, OutcomeCopier } from "../../admin/changes/copy-outcomes.ts";
 import { unblock } from "../../admin/changes/unblock.ts";
 import { isPermanentError } from "../../format/errors.ts";

@@ -1,18 +1,30 @@
 /**
- * Applies the stored mark and rollout entry of a queue or topic (`../queue/store/rollout.ts`) to one handle.
+ * Applies the stored mark and rollout entry of a queue or topic (`../../encryption/rollout.ts`) to one handle.
  *
  * A write that the store refuses is still in a member's log. So a client reads the mark before its first write, and again
  * before each write once it has seen it.
  */
 
-import type { Store } from "../../client/connection/store.ts";
-import type { OperationContext } from "../../client/context/operation-context.ts";
-import { type Codec, decodeWith } from "../../client/kv/codec.ts";
-import { checkPlaintextCodec, type Encryption, encryptionOf, keyIdOf, keyMissing } from "../../client/kv/encryption.ts";
-import { patiently } from "../../client/session/preliminary-request.ts";
-import type { ByteString } from "../../shared/wire/kv.ts";
-import type { StoredSettings } from "../queue/store/stored-settings.ts";
-import { decodingError, isCiphertext, isKeyMissing, plaintextRefused, RAW } from "./message-encryption.ts";
+import type { Store } from "../../../client/connection/store.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { type Codec, decodeWith } from "../../../client/kv/codec.ts";
+import {
+  checkPlaintextCodec,
+  type Encryption,
+  encryptionOf,
+  keyIdOf,
+  keyMissing,
+} from "../../../client/kv/encryption.ts";
+import { patiently } from "../../../client/session/preliminary-request.ts";
+import type { ByteString } from "../../../shared/wire/kv.ts";
+import {
+  decodingError,
+  isCiphertext,
+  isKeyMissing,
+  plaintextRefused,
+  RAW,
+} from "../../encryption/message-encryption.ts";
+import type { StoredSettings } from "./stored-settings.ts";
 
 /** A header, a nonce and a tag. A rollout's entry outlasts encryption, so it must not hold back other text. */
 const WHOLE_CIPHERTEXT = /^(?:[^:]+:){3}[0-9a-f]{8}:[^:]{56}/;

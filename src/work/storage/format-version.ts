@@ -6,11 +6,11 @@
  * The same key marks a task type, queue or topic as encrypted. Only writes of plain text are then refused.
  */
 
-import { BatchGuard } from "../../../client/session/batch-guard.ts";
-import { GrpcStatus, QuorateError } from "../../../errors.ts";
-import { textOf } from "../../../shared/wire/byte-string.ts";
-import type { KeyValue } from "../../../shared/wire/kv.ts";
-import { mismatch } from "../../api/errors.ts";
+import { BatchGuard } from "../../client/session/batch-guard.ts";
+import { GrpcStatus, QuorateError } from "../../errors.ts";
+import { textOf } from "../../shared/wire/byte-string.ts";
+import type { KeyValue } from "../../shared/wire/kv.ts";
+import { mismatch } from "../api/errors.ts";
 import { FORMAT_VERSION, type Layout } from "./layout.ts";
 
 export const ENCRYPTED_FORMAT: string = `${FORMAT_VERSION} encrypted`;

@@ -12,13 +12,13 @@
  * used `decryptOnly` turns encryption off with `allowPlaintext` alone.
  */
 
-import type { CallOptions, Store } from "../../../client/connection/store.ts";
-import { reasonOf } from "../../../client/context/error-message.ts";
-import { hasCode } from "../../../client/context/operation-context.ts";
-import type { Encryption } from "../../../client/kv/encryption.ts";
-import { comparison, deleteOp, getOp, isAbsent, putOp, rangeAt } from "../../../client/kv/requests.ts";
-import { logOf } from "../../../shared/arguments/warning.ts";
-import { describeMarked, ENCRYPTED_FORMAT, type Marked } from "./format-version.ts";
+import type { CallOptions, Store } from "../../client/connection/store.ts";
+import { reasonOf } from "../../client/context/error-message.ts";
+import { hasCode } from "../../client/context/operation-context.ts";
+import type { Encryption } from "../../client/kv/encryption.ts";
+import { comparison, deleteOp, getOp, isAbsent, putOp, rangeAt } from "../../client/kv/requests.ts";
+import { logOf } from "../../shared/arguments/warning.ts";
+import { describeMarked, ENCRYPTED_FORMAT, type Marked } from "../storage/format-version.ts";
 
 /** The name of the entry; see `stored-settings.ts`. */
 export const ROLLOUT = "rollout";

@@ -1,8 +1,8 @@
 /** The keys of a queue, all under `queue/<name>//`. `docs/internals/work.md` explains the layout. */
 
-import { decodeKeyTime, encodeKeyTime, hex, ORDERED_ID_LENGTH } from "../../../client/kv/ordered-ids.ts";
-import { murmur3 } from "../../../client/placement/murmur3.ts";
-import type { ByteString } from "../../../shared/wire/kv.ts";
+import { decodeKeyTime, encodeKeyTime, hex, ORDERED_ID_LENGTH } from "../../client/kv/ordered-ids.ts";
+import { murmur3 } from "../../client/placement/murmur3.ts";
+import type { ByteString } from "../../shared/wire/kv.ts";
 
 /** The newest format of a queue or task type that this client can use. */
 export const FORMAT_VERSION = 1;
@@ -140,7 +140,7 @@ export class Layout {
   get paused(): ByteString {
     return `${this.wakes}paused`;
   }
-  /** The prefix of the keys of `../fleet/roster.ts`. They are under `wakes`, where no partition has that number. */
+  /** The prefix of the keys of `../queue/fleet/roster.ts`. They are under `wakes`, where no partition has that number. */
   get roster(): ByteString {
     return `${this.wakes}ff/`;
   }
@@ -157,7 +157,7 @@ export class Layout {
   get consumers(): ByteString {
     return `${this.prefix}u/`;
   }
-  /** A consumer's host, process and concurrency; see `../../handlers/worker-registry.ts`. It is attached to the consumer's lease. */
+  /** A consumer's host, process and concurrency; see `../handlers/worker-registry.ts`. It is attached to the consumer's lease. */
   registration(id: ByteString): ByteString {
     return `${this.registrations}${id}`;
   }
@@ -180,7 +180,7 @@ export class Layout {
   get writers(): ByteString {
     return `${this.prefix}o/`;
   }
-  /** Put with every claim under a limit; see `../claims/limited-claims.ts`. */
+  /** Put with every claim under a limit; see `../queue/claims/limited-claims.ts`. */
   get limitVersion(): ByteString {
     return `${this.writers}limit-version`;
   }
@@ -189,7 +189,7 @@ export class Layout {
     return `${this.writers}limit-window`;
   }
   /**
-   * A task type's settings; see `../../tasks/store/options/type-settings.ts`. It is among the markers because every worker's role
+   * A task type's settings; see `../tasks/store/options/type-settings.ts`. It is among the markers because every worker's role
    * covers that prefix, and no release lists or watches it.
    */
   get settings(): ByteString {
