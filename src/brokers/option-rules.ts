@@ -9,7 +9,7 @@ import type {
   MessageSendOptions,
   MessageTopicOptions,
 } from "../work/api/interfaces.ts";
-import { messageHeaders, prefetchCount } from "../work/api/option-rules.ts";
+import { messageHeaders, prefetchCount } from "../work/checks/option-rules.ts";
 import { PROCESSING } from "../work/queue/processor.ts";
 import { PUBLISH, type PublishOptions } from "../work/topics/publisher.ts";
 import { GROUP, type TopicGroupOptions } from "../work/topics/topic-group.ts";

@@ -14,7 +14,7 @@ import type { QuorateError } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
-import { fenced, messagesLost } from "../../work/api/errors.ts";
+import { fenced, messagesLost } from "../../work/checks/errors.ts";
 import {
   isKeyMissing,
   MISSING_KEY_DELAY_MS,

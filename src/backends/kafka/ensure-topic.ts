@@ -6,7 +6,7 @@
 import { unavailable } from "../../client/drivers/errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
-import { mismatch } from "../../work/api/errors.ts";
+import { mismatch } from "../../work/checks/errors.ts";
 import {
   DEFAULT_MAX_MESSAGE_BYTES,
   describeTopic,

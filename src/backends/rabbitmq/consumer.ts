@@ -11,7 +11,7 @@ import { encryptionOf } from "../../client/kv/encryption.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
-import { endsDelivery } from "../../work/api/errors.ts";
+import { endsDelivery } from "../../work/checks/errors.ts";
 import {
   isKeyMissing,
   MISSING_KEY_DELAY_MS,

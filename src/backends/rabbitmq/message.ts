@@ -1,6 +1,6 @@
 import { BrokerMessage, type Settlement } from "../../brokers/message.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
-import { fenced } from "../../work/api/errors.ts";
+import { fenced } from "../../work/checks/errors.ts";
 import type { RabbitMqMessage, RabbitMqProperties } from "./interfaces.ts";
 import type { Delivered } from "./mover.ts";
 import { attemptOf, headersOf, messageIdOf, originOf, propertiesOf, sentAtOf } from "./properties.ts";

@@ -7,7 +7,7 @@ import type { Message, Options } from "amqplib";
 import { hasCode } from "../../client/context/operation-context.ts";
 import { Activity, outlasts } from "../../client/drivers/policy/failure-policy.ts";
 import { nodeClock, sleep } from "../../shared/node/clock.ts";
-import { fenced } from "../../work/api/errors.ts";
+import { fenced } from "../../work/checks/errors.ts";
 import { single } from "./batch.ts";
 import type { Progress } from "./copies.ts";
 import { warnAbout } from "./errors.ts";

@@ -7,7 +7,7 @@ import { badValue, MISPLACED, type Rule, type Spec, STRICT } from "../../shared/
 import * as is from "../../shared/arguments/rules.ts";
 import { timerDuration } from "../../shared/arguments/times.ts";
 import type { MessageQueueOptions, MessageSendOptions } from "../../work/api/interfaces.ts";
-import { messageHeaders } from "../../work/api/option-rules.ts";
+import { messageHeaders } from "../../work/checks/option-rules.ts";
 
 /** Options of `connect` for RabbitMQ. */
 export interface RabbitMqOptions extends Omit<BackendOptions, "sessionTtlMs"> {

@@ -4,7 +4,7 @@
  */
 import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
 import { monitorWait } from "../../client/context/stuck-waits.ts";
-import { queueFull } from "../../work/api/errors.ts";
+import { queueFull } from "../../work/checks/errors.ts";
 import { noWorker } from "../../work/handlers/wait-causes.ts";
 import type { Batch } from "./batch.ts";
 import type { Broker } from "./broker.ts";

@@ -22,7 +22,7 @@ import type { ObservedCall, WaitReason } from "../../client/telemetry/entity-cal
 import { assert } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import { fenced } from "../../work/api/errors.ts";
+import { fenced } from "../../work/checks/errors.ts";
 import { describeEntity } from "../core/errors.ts";
 import { Claim } from "../store/claim.ts";
 import { isOutage, isTransient, storeError } from "../store/read.ts";

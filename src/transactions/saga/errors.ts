@@ -1,6 +1,6 @@
 /**
  * Errors specific to sagas. Sagas can also throw the errors of the store, `client/context/operation-context.ts` and
- * `work/api/errors.ts`.
+ * `work/checks/errors.ts`.
  *
  * - `SAGA_COMPENSATED`: the saga did not complete, and its steps were compensated. The message gives the reason.
  * - `SAGA_STUCK`: a step or compensation that must succeed used up its attempts. An operator must intervene.

@@ -1,7 +1,7 @@
 import { refuseInReplay } from "../../client/context/replay-guard.ts";
 import { checkOptions, invalidArgument, type Spec, STRICT } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
-import { prefetchCount } from "../api/option-rules.ts";
+import { prefetchCount } from "../checks/option-rules.ts";
 import type { Queue } from "../queue/queue.ts";
 import type { Topic } from "../topics/topic.ts";
 import type { TopicGroup } from "../topics/topic-group.ts";

@@ -16,8 +16,8 @@ import { isTransient, outlasts } from "../../client/drivers/policy/failure-polic
 import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
-import { endsDelivery } from "../api/errors.ts";
 import type { MessageProcessor } from "../api/interfaces.ts";
+import { endsDelivery } from "../checks/errors.ts";
 import { FailureLog } from "../handlers/failure-log.ts";
 import type { DelayedMessage, ForwardedMessage, ForwardingSource, SourceMessage } from "../queue/forwarding-source.ts";
 import { SendMonitor } from "./send-monitor.ts";

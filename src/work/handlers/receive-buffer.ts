@@ -13,7 +13,7 @@ import { OperationContext } from "../../client/context/operation-context.ts";
 import type { Clock } from "../../environment.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import { MAX_TIMER_MS } from "../../shared/arguments/times.ts";
-import { RECEIVE } from "../api/option-rules.ts";
+import { RECEIVE } from "../checks/option-rules.ts";
 
 /**
  * The timeout of the first `receive` with `timeoutMs: 0`. That call starts the consumer, so it must wait for a fetch.

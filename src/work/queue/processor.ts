@@ -17,8 +17,8 @@ import { QuorateError } from "../../errors.ts";
 import { checkOptions, MISPLACED, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
-import { endsDelivery } from "../api/errors.ts";
-import { shutdownPolicy } from "../api/option-rules.ts";
+import { endsDelivery } from "../checks/errors.ts";
+import { shutdownPolicy } from "../checks/option-rules.ts";
 import {
   type Action,
   ANY_ATTEMPT,

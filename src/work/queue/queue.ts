@@ -14,7 +14,7 @@
  * without a key are only roughly in send order. Concurrent sends from several clients can exceed `maxLength`. Delays
  * are only as accurate as the clients' clocks.
  *
- * Errors: `FENCED`, `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `MISMATCH`, `MALFORMED` (`../api/errors.ts`).
+ * Errors: `FENCED`, `QUEUE_FULL`, `OUTCOME_UNKNOWN`, `MISMATCH`, `MALFORMED` (`../checks/errors.ts`).
  */
 
 import type { CallOptions, ReadOptions, Store } from "../../client/connection/store.ts";
@@ -38,8 +38,8 @@ import { badValue, checkOptions, pick } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { ByteString, RequestOp } from "../../shared/wire/kv.ts";
 import { type MessageCapabilities, STORE_QUEUE } from "../api/capabilities.ts";
-import { mismatch } from "../api/errors.ts";
 import type { MessageQueue } from "../api/interfaces.ts";
+import { mismatch } from "../checks/errors.ts";
 import { rawCodecOf } from "../encryption/message-encryption.ts";
 import { batchSettings } from "../handlers/batches/options.ts";
 import type { Registry } from "../handlers/earlier-clients.ts";

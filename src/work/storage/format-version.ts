@@ -10,7 +10,7 @@ import { BatchGuard } from "../../client/session/batch-guard.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { textOf } from "../../shared/wire/byte-string.ts";
 import type { KeyValue } from "../../shared/wire/kv.ts";
-import { mismatch } from "../api/errors.ts";
+import { mismatch } from "../checks/errors.ts";
 import { FORMAT_VERSION, type Layout } from "./layout.ts";
 
 export const ENCRYPTED_FORMAT: string = `${FORMAT_VERSION} encrypted`;

@@ -17,7 +17,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import { asContext } from "../../shared/arguments/context.ts";
 import { delay } from "../../shared/arguments/times.ts";
 import type { Compare } from "../../shared/wire/kv.ts";
-import { REDELIVER } from "../api/option-rules.ts";
+import { REDELIVER } from "../checks/option-rules.ts";
 import { actionOf, type Facts } from "../handlers/attempts/life-cycle.ts";
 import { MessageState } from "../handlers/attempts/message-state.ts";
 import { CLOSED_IN_LAST_ATTEMPT, type Interruption } from "../handlers/shutdown.ts";

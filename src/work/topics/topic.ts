@@ -16,7 +16,7 @@
  * Not guaranteed: that a handler runs only once; any order between messages with different keys; that publish times are
  * more accurate than the publishers' clocks, although they never decrease within a partition.
  *
- * Errors: `FENCED`, `MESSAGES_LOST`, `MISMATCH`, `OUTCOME_UNKNOWN` (see `../api/errors.ts`).
+ * Errors: `FENCED`, `MESSAGES_LOST`, `MISMATCH`, `OUTCOME_UNKNOWN` (see `../checks/errors.ts`).
  */
 
 import type { CallOptions } from "../../client/connection/store.ts";
@@ -32,8 +32,8 @@ import { needsSendSpan, traceSend } from "../../client/telemetry/tracing.ts";
 import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type MessageCapabilities, STORE_TOPIC } from "../api/capabilities.ts";
-import { mismatch } from "../api/errors.ts";
 import type { MessageTopic } from "../api/interfaces.ts";
+import { mismatch } from "../checks/errors.ts";
 import { rawCodecOf } from "../encryption/message-encryption.ts";
 import { HandlerState } from "../handlers/handler-state.ts";
 import { warnIfLasting } from "../handlers/retried-errors.ts";

@@ -1,6 +1,6 @@
 /** The phase of one delivery of a queue, topic or broker message, with its signal. `life-cycle.ts` has the rules. */
 import type { QuorateError } from "../../../errors.ts";
-import { fenced } from "../../api/errors.ts";
+import { fenced } from "../../checks/errors.ts";
 import { type Action, ANY_ATTEMPT, type AttemptEvent, advance, type Facts, type Phase } from "./life-cycle.ts";
 
 export class MessageState {

@@ -3,7 +3,7 @@ import type { Clock } from "../../../environment.ts";
 import { invalidArgument, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { logOf } from "../../../shared/arguments/warning.ts";
-import { shutdownPolicy } from "../../api/option-rules.ts";
+import { shutdownPolicy } from "../../checks/option-rules.ts";
 import type { ShutdownPolicy } from "../attempts/life-cycle.ts";
 
 /** Options of `workBatch` and `processBatch`. */

@@ -5,7 +5,7 @@ import type { SessionSource } from "../../../client/session/session.ts";
 import type { Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { pollInterval, prefetchCount } from "../../api/option-rules.ts";
+import { pollInterval, prefetchCount } from "../../checks/option-rules.ts";
 import type { HandlerState } from "../../handlers/handler-state.ts";
 import type { SharedSlots } from "../../handlers/shared-limit.ts";
 import type { Layout } from "../../storage/layout.ts";

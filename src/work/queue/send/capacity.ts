@@ -20,7 +20,7 @@ import { getOp, prefixRange } from "../../../client/kv/requests.ts";
 import type { StagingInbox } from "../../../client/kv/staging.ts";
 import { PreliminaryRequest } from "../../../client/session/preliminary-request.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
-import { queueFull } from "../../api/errors.ts";
+import { queueFull } from "../../checks/errors.ts";
 import { unservedCause } from "../../handlers/wait-causes.ts";
 import type { Layout } from "../../storage/layout.ts";
 

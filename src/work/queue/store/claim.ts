@@ -11,7 +11,7 @@ import type { Session } from "../../../client/session/session.ts";
 import type { BatchedWrite, TxnBatcher, WriteResult } from "../../../client/session/txn-batcher.ts";
 import type { QuorateError } from "../../../errors.ts";
 import type { ByteString, Compare, KeyValue, RangeRequest, RequestOp, ResponseOp } from "../../../shared/wire/kv.ts";
-import { fenced } from "../../api/errors.ts";
+import { fenced } from "../../checks/errors.ts";
 
 export class Claim implements EndSignal {
   readonly key: ByteString;

@@ -5,7 +5,7 @@ import { identifier } from "../../../client/kv/names.ts";
 import { invalidArgument, MISPLACED, type Spec } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
 import { delay } from "../../../shared/arguments/times.ts";
-import { messageHeaders } from "../../api/option-rules.ts";
+import { messageHeaders } from "../../checks/option-rules.ts";
 import { type DebounceOptions, debounceOptions } from "../../storage/debounce.ts";
 import { LOWEST_PRIORITY } from "../../storage/layout.ts";
 

@@ -12,7 +12,7 @@ import { QuorateError } from "../../../errors.ts";
 import { checkOptions, type Spec } from "../../../shared/arguments/check.ts";
 import * as type from "../../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../../shared/tracing/context.ts";
-import { prefetchCount, shutdownPolicy } from "../../api/option-rules.ts";
+import { prefetchCount, shutdownPolicy } from "../../checks/option-rules.ts";
 import type { ShutdownPolicy } from "../../handlers/attempts/life-cycle.ts";
 import { type BatchOptions, type BatchSettings, batchSettings } from "../../handlers/batches/options.ts";
 import { batchLoop } from "../../handlers/batches/run-batches.ts";

@@ -15,7 +15,7 @@ import {
 } from "../../../../shared/arguments/check.ts";
 import * as is from "../../../../shared/arguments/rules.ts";
 import { delayOr, period, waitLimit } from "../../../../shared/arguments/times.ts";
-import { shutdownPolicy } from "../../../api/option-rules.ts";
+import { shutdownPolicy } from "../../../checks/option-rules.ts";
 import type { ShutdownPolicy } from "../../../handlers/attempts/life-cycle.ts";
 import { type HandlerRetry, handlerRetry } from "../../../handlers/handler-retry.ts";
 import { SEND } from "../../../queue/store/send-options.ts";
