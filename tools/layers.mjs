@@ -90,9 +90,9 @@ export const MODULES = {
 export const TASK_LAYERS = [
   ["format/task", "format/steps", "format"],
   // `legacy` reads the store, and the later layers call it.
-  ["store/options", "store", "store/steps", "legacy"],
+  ["store/options", "store", "store/steps", "former-holders", "legacy"],
   ["admin/messages", "admin/changes", "admin/repair", "admin/listing"],
-  ["submit", "limits", "views", "bulk"],
+  ["former-holders/waiting", "submit", "limits", "views", "bulk"],
   ["run/errors", "run/guesses", "run/log", "run", "run/divergence", "run/steps"],
   ["worker/shared", "worker/services", "worker/attempt", "worker", "worker/replay"],
 ];

@@ -7,7 +7,7 @@ import { scanValues } from "../../../client/kv/value-scan.ts";
 import { batchesOf } from "../../storage/bulk.ts";
 import type { OpenRecord } from "../format/task/record.ts";
 import { forgetHolders } from "../format/unique-marker.ts";
-import { HOLDERS_PER_READ, readFormerHolders } from "../store/steps/former-holders.ts";
+import { HOLDERS_PER_READ, readFormerHolders } from "../former-holders/read.ts";
 import { commit } from "../store/stored-task.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 

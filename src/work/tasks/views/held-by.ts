@@ -15,13 +15,13 @@ import { decodeBlocked, decodeRecord, decodeSlot, isOpenValue } from "../format/
 import { encodeLimitKey } from "../format/task/keys.ts";
 import { copiesOf, copyKey } from "../format/task/outcome-copy.ts";
 import { needsMailbox, type OpenRecord, type TaskRecord } from "../format/task/record.ts";
+import { formerWorkAhead } from "../former-holders/waiting/unique-start.ts";
 import { countOf, isReservedIn } from "../limits/rate-window.ts";
 import { MAX_DATE_MS } from "../limits/set-limits.ts";
 import { MAX_SLOTS_READ } from "../limits/usage-view.ts";
 import { overrideAt } from "../store/options/override-format.ts";
 import type { TaskTypeContext } from "../store/type-context.ts";
 import { storedTypeLimits } from "../store/type-usage.ts";
-import { formerWorkAhead } from "../submit/unique-start.ts";
 import { certainlyAhead } from "./certain-order.ts";
 
 const MAX_NAMED = 3;

@@ -365,7 +365,7 @@ export const work: readonly Mutant[] = [
     profile: "unique keys",
     patches: [
       {
-        file: "src/work/tasks/submit/unique-start.ts",
+        file: "src/work/tasks/former-holders/waiting/unique-start.ts",
         text: "return formerHolder(task.id, needsRun, relation);",
         replacement: 'return "run";',
       },

@@ -22,10 +22,10 @@ import {
   type TaskWait,
 } from "../../format/task/record.ts";
 import type { AttemptFailure } from "../../format/task/task-error.ts";
+import { readSuccessor } from "../../former-holders/read.ts";
 import { readHistory, readInput } from "../../store/history.ts";
 import { readResult, withResult } from "../../store/outcome.ts";
 import { currentDueAt, currentStage } from "../../store/steps/current-waits.ts";
-import { readSuccessor } from "../../store/steps/former-holders.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
 import { readTimeline, type TaskTimeline } from "./timeline.ts";
 

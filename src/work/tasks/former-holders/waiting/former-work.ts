@@ -10,12 +10,18 @@ import { getOp, prefixRange } from "../../../../client/kv/requests.ts";
 import { scanValues } from "../../../../client/kv/value-scan.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import type { KeyValue } from "../../../../shared/wire/kv.ts";
+import {
+  cancelPermitted,
+  finishedParents,
+  isChildOf,
+  parseMarker,
+  readMarkers,
+} from "../../admin/repair/cancel-descendants.ts";
 import { isGroupId, memberIdAt } from "../../format/task/group-format.ts";
 import type { TaskReference } from "../../format/task/record.ts";
-import { readFormerHolders } from "../../store/steps/former-holders.ts";
 import { unfinishedOp } from "../../store/steps/groups.ts";
 import type { TaskTypeContext } from "../../store/type-context.ts";
-import { cancelPermitted, finishedParents, isChildOf, parseMarker, readMarkers } from "./cancel-descendants.ts";
+import { readFormerHolders } from "../read.ts";
 
 export interface FormerWork {
   readonly task: TaskReference;

@@ -3,22 +3,22 @@
  * holders and their cancelled descendants have ended. With `onConflict: "replace"`, it also makes sure that no replacement is on its way.
  */
 
-import { OperationContext } from "../../../client/context/operation-context.ts";
-import { getPrefixOp, readKeys } from "../../../client/kv/multi-read.ts";
-import { ORDERED_ID_LENGTH, timeOfStamp } from "../../../client/kv/ordered-ids.ts";
-import { clusterContext } from "../../../client/session/cluster-context.ts";
-import { logOf } from "../../../shared/arguments/warning.ts";
-import type { ByteString } from "../../../shared/wire/kv.ts";
-import { findFormerWork } from "../admin/repair/former-work.ts";
-import type { Task } from "../format/stage.ts";
-import { cancels } from "../format/task/format.ts";
-import type { OpenRecord, TaskReference, UniqueKey } from "../format/task/record.ts";
-import { encodedRelayKey, submittingTypeOf } from "../format/task/sending-task.ts";
-import { forgetHolders } from "../format/unique-marker.ts";
-import { HOLDERS_PER_READ } from "../store/steps/former-holders.ts";
-import { commit } from "../store/stored-task.ts";
-import type { TaskTypeContext } from "../store/type-context.ts";
-import { startReads } from "../store/unique-lookups.ts";
+import { OperationContext } from "../../../../client/context/operation-context.ts";
+import { getPrefixOp, readKeys } from "../../../../client/kv/multi-read.ts";
+import { ORDERED_ID_LENGTH, timeOfStamp } from "../../../../client/kv/ordered-ids.ts";
+import { clusterContext } from "../../../../client/session/cluster-context.ts";
+import { logOf } from "../../../../shared/arguments/warning.ts";
+import type { ByteString } from "../../../../shared/wire/kv.ts";
+import type { Task } from "../../format/stage.ts";
+import { cancels } from "../../format/task/format.ts";
+import type { OpenRecord, TaskReference, UniqueKey } from "../../format/task/record.ts";
+import { encodedRelayKey, submittingTypeOf } from "../../format/task/sending-task.ts";
+import { forgetHolders } from "../../format/unique-marker.ts";
+import { commit } from "../../store/stored-task.ts";
+import type { TaskTypeContext } from "../../store/type-context.ts";
+import { startReads } from "../../store/unique-lookups.ts";
+import { HOLDERS_PER_READ } from "../read.ts";
+import { findFormerWork } from "./former-work.ts";
 
 /** An obstacle often ends within a few requests, so a task first waits for it without giving up its claim. */
 const HELD_WAITS_MS = [10, 30, 100, 300];

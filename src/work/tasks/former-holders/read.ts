@@ -1,14 +1,14 @@
-/** Reads the former holders of unique keys; see `../../format/unique-marker.ts`. */
+/** Reads the former holders of unique keys; see `../format/unique-marker.ts`. */
 
-import type { OperationContext } from "../../../../client/context/operation-context.ts";
-import { readKeys, readNamed } from "../../../../client/kv/multi-read.ts";
-import { comparison, getOp } from "../../../../client/kv/requests.ts";
-import type { Compare, KeyValue } from "../../../../shared/wire/kv.ts";
-import { isOpenValue, isRecordOf } from "../../format/task/format.ts";
-import type { TaskLocation } from "../../format/task/record.ts";
-import { decodeFormerHolder, type FormerHolder } from "../../format/unique-marker.ts";
-import type { TaskTypeContext } from "../type-context.ts";
-import { lastRunOps } from "./read-steps.ts";
+import type { OperationContext } from "../../../client/context/operation-context.ts";
+import { readKeys, readNamed } from "../../../client/kv/multi-read.ts";
+import { comparison, getOp } from "../../../client/kv/requests.ts";
+import type { Compare, KeyValue } from "../../../shared/wire/kv.ts";
+import { isOpenValue, isRecordOf } from "../format/task/format.ts";
+import type { TaskLocation } from "../format/task/record.ts";
+import { decodeFormerHolder, type FormerHolder } from "../format/unique-marker.ts";
+import { lastRunOps } from "../store/steps/read-steps.ts";
+import type { TaskTypeContext } from "../store/type-context.ts";
 
 /** A key seldom has more than one entry. Each takes three reads, and etcd allows 128 operations in a transaction. */
 export const HOLDERS_PER_READ = 32;
