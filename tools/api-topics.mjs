@@ -21,7 +21,7 @@ const TOPICS = {
   Queues: ["queue", "forwarding", "api/interfaces", "handlers/message-", "storage/message-"].map(
     (name) => `work/${name}`,
   ),
-  Topics: ["work/topics"],
+  Topics: ["work/topics", "work/api/topic-types"],
   "Locks, elections and barriers": ["client/coordination"],
   Partitions: ["client/coordination/partitions"],
   "Counters, IDs and rate limiters": ["atomic", "counter", "sharded", "block", "snowflake", "rate"].map(

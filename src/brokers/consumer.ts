@@ -8,12 +8,11 @@
 import { LONG_GRACE_MS, SHORT_GRACE_MS } from "../client/context/grace.ts";
 import type { QuorateError } from "../errors.ts";
 import { nodeClock } from "../shared/node/clock.ts";
-import type { MessageConsumer } from "../work/api/interfaces.ts";
+import type { MessageConsumer, ReceiveOptions } from "../work/api/interfaces.ts";
 import type { Policy, ShutdownEvent } from "../work/handlers/attempts/life-cycle.ts";
 import type { MessageFailures } from "../work/handlers/message-failures.ts";
 import { ReceiveBuffer } from "../work/handlers/receive-buffer.ts";
 import { endsWithin, interruptAll } from "../work/handlers/shutdown.ts";
-import type { ReceiveOptions } from "../work/queue/consumer.ts";
 import { InFlightList } from "./in-flight-list.ts";
 import type { BrokerMessage } from "./message.ts";
 

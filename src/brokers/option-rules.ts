@@ -9,10 +9,11 @@ import type {
   MessageSendOptions,
   MessageTopicOptions,
 } from "../work/api/interfaces.ts";
+import type { PublishOptions, TopicGroupOptions } from "../work/api/topic-types.ts";
 import { messageHeaders, prefetchCount } from "../work/checks/option-rules.ts";
 import { PROCESSING } from "../work/queue/processor.ts";
-import { PUBLISH, type PublishOptions } from "../work/topics/publisher.ts";
-import { GROUP, type TopicGroupOptions } from "../work/topics/topic-group.ts";
+import { PUBLISH } from "../work/topics/publisher.ts";
+import { GROUP } from "../work/topics/topic-group.ts";
 
 export { position as topicPosition } from "../work/topics/topic-group.ts";
 

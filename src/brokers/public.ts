@@ -9,6 +9,15 @@ export { bytes, type Codec, type Encoded, json, text } from "../client/kv/codec.
 export type { BuiltInErrorCode, ErrorCode } from "../error-codes.ts";
 export { QuorateError } from "../errors.ts";
 export type * from "../work/api/interfaces.ts";
+export type { ReceiveOptions } from "../work/api/interfaces.ts";
+export type {
+  Published,
+  PublishOptions,
+  TopicDeadLetter,
+  TopicFrom,
+  TopicGroupOptions,
+  TopicLag,
+} from "../work/api/topic-types.ts";
 export {
   type Relay,
   type RelayOptions,
@@ -20,8 +29,3 @@ export type { ShutdownPolicy } from "../work/handlers/attempts/life-cycle.ts";
 export type { HandlerRetry, RetryFunction } from "../work/handlers/handler-retry.ts";
 export type { MessageFailed } from "../work/handlers/message-failures.ts";
 export { NonRetryableError } from "../work/handlers/non-retryable.ts";
-export type { ReceiveOptions } from "../work/queue/consumer.ts";
-export type { TopicFrom } from "../work/topics/offset.ts";
-export type { Published, PublishOptions } from "../work/topics/publisher.ts";
-export type { TopicDeadLetter } from "../work/topics/topic-dead-letters.ts";
-export type { TopicGroupOptions, TopicLag } from "../work/topics/topic-group.ts";

@@ -14,6 +14,7 @@ import type { QuorateError } from "../../errors.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
+import type { TopicFrom } from "../../work/api/topic-types.ts";
 import { fenced, messagesLost } from "../../work/checks/errors.ts";
 import {
   isKeyMissing,
@@ -24,7 +25,6 @@ import {
 import { HandlerState } from "../../work/handlers/handler-state.ts";
 import { MessageFailures } from "../../work/handlers/message-failures.ts";
 import type { TopicLoss } from "../../work/topics/loss-reporter.ts";
-import type { TopicFrom } from "../../work/topics/offset.ts";
 import { isSameTopic, type TopicInfo } from "./admin.ts";
 import { Assignment, type Member } from "./assignment.ts";
 import { BlockedHandlers } from "./blocked-handlers.ts";

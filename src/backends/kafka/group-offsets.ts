@@ -3,7 +3,7 @@
 import type { OperationContext } from "../../client/context/operation-context.ts";
 import { unavailable } from "../../client/drivers/errors.ts";
 import { badValue, invalidArgument } from "../../shared/arguments/check.ts";
-import type { TopicFrom } from "../../work/topics/offset.ts";
+import type { TopicFrom } from "../../work/api/topic-types.ts";
 import { EARLIEST, LATEST, listOffsets, type TopicInfo } from "./admin.ts";
 import type { GroupContext } from "./context.ts";
 import { Coordinator, NOT_A_MEMBER, type Position } from "./coordinator.ts";

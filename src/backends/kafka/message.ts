@@ -1,6 +1,6 @@
 import { decodeHeaders } from "../../brokers/encoding.ts";
 import { BrokerMessage, type Settlement } from "../../brokers/message.ts";
-import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
+import type { TopicDeadLetter } from "../../work/api/topic-types.ts";
 import type { Assignment } from "./assignment.ts";
 import { formatOffset } from "./layout.ts";
 import type { Original } from "./letter.ts";

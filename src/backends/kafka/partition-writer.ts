@@ -5,7 +5,7 @@
 
 import type { Pacer, TimedPublish } from "../../client/connection/overload/pacer.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { Published } from "../../work/topics/publisher.ts";
+import type { Published } from "../../work/api/topic-types.ts";
 import { isKafkaError, unconfirmed } from "./errors.ts";
 import { formatOffset } from "./layout.ts";
 import type { Peer } from "./peer.ts";

@@ -13,7 +13,7 @@ import { Activity } from "../../client/drivers/policy/failure-policy.ts";
 import type { QuorateError } from "../../errors.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
-import type { Published } from "../../work/topics/publisher.ts";
+import type { Published } from "../../work/api/topic-types.ts";
 import { type Cluster, type Leaders, noLeader, RETRY_TIMEOUT_MS } from "./cluster.ts";
 import { addressOf, type Broker, OVERDUE_MS } from "./connections.ts";
 import { ensureTopic } from "./ensure-topic.ts";

@@ -1,6 +1,6 @@
 /** Turns a position such as `"latest"` into offsets, and decides where partitions without a committed offset start. */
 import { invalidArgument } from "../../shared/arguments/check.ts";
-import type { TopicFrom } from "../../work/topics/offset.ts";
+import type { TopicFrom } from "../../work/api/topic-types.ts";
 import { EARLIEST, LATEST, listOffsets, type TopicInfo } from "./admin.ts";
 import type { Cluster } from "./cluster.ts";
 import { type Committed, type Coordinator, indexes, NOT_A_MEMBER, type Position } from "./coordinator.ts";

@@ -15,9 +15,8 @@ import {
 } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import type { MessageCapabilities } from "../../work/api/interfaces.ts";
+import type { Published, PublishOptions, TopicGroupOptions } from "../../work/api/topic-types.ts";
 import { rawCodecOf } from "../../work/encryption/message-encryption.ts";
-import type { Published, PublishOptions } from "../../work/topics/publisher.ts";
-import type { TopicGroupOptions } from "../../work/topics/topic-group.ts";
 import { KAFKA_CAPABILITIES } from "./capabilities.ts";
 import type { ClientContext } from "./context.ts";
 import { Group } from "./group.ts";

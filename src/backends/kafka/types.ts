@@ -14,10 +14,8 @@ import type {
   MessageTopicOptions,
   TopicProvider,
 } from "../../work/api/interfaces.ts";
+import type { Published, PublishOptions, TopicDeadLetter, TopicGroupOptions } from "../../work/api/topic-types.ts";
 import type { TopicLoss } from "../../work/topics/loss-reporter.ts";
-import type { Published, PublishOptions } from "../../work/topics/publisher.ts";
-import type { TopicDeadLetter } from "../../work/topics/topic-dead-letters.ts";
-import type { TopicGroupOptions } from "../../work/topics/topic-group.ts";
 
 /** Options of `connect`. They override the URL. */
 export interface KafkaOptions extends BackendOptions {

@@ -11,6 +11,7 @@ import { encryptionOf } from "../../client/kv/encryption.ts";
 import { nodeClock } from "../../shared/node/clock.ts";
 import { nodeRandom } from "../../shared/node/random.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
+import type { ReceiveOptions } from "../../work/api/interfaces.ts";
 import { endsDelivery } from "../../work/checks/errors.ts";
 import {
   isKeyMissing,
@@ -20,7 +21,6 @@ import {
 } from "../../work/encryption/message-encryption.ts";
 import { HandlerState } from "../../work/handlers/handler-state.ts";
 import { MessageFailures } from "../../work/handlers/message-failures.ts";
-import type { ReceiveOptions } from "../../work/queue/consumer.ts";
 import type { QueueContext } from "./context.ts";
 import { clientClosed, requestError, warnAbout } from "./errors.ts";
 import { FlowControl, type FlowHost } from "./flow-control.ts";

@@ -5,13 +5,16 @@ import type { Codec, Encoded } from "../../client/kv/codec.ts";
 import type { ShutdownPolicy } from "../handlers/attempts/life-cycle.ts";
 import type { HandlerRetry } from "../handlers/handler-retry.ts";
 import type { MessageFailed } from "../handlers/message-failures.ts";
-import type { ReceiveOptions } from "../queue/consumer.ts";
 import type { BulkOptions } from "../storage/bulk.ts";
-import type { TopicFrom } from "../topics/offset.ts";
-import type { Published, PublishOptions } from "../topics/publisher.ts";
-import type { TopicDeadLetter } from "../topics/topic-dead-letters.ts";
-import type { TopicGroupOptions, TopicLag } from "../topics/topic-group.ts";
 import type { MessageCapabilities } from "./capabilities.ts";
+import type {
+  Published,
+  PublishOptions,
+  TopicDeadLetter,
+  TopicFrom,
+  TopicGroupOptions,
+  TopicLag,
+} from "./topic-types.ts";
 
 export type { BulkOptions, MessageCapabilities };
 
@@ -236,4 +239,10 @@ export interface TopicProvider {
     options: MessageTopicOptions & { readonly codec: Codec<In, Out> },
   ): MessageTopic<In, Out>;
   topic(name: string, options?: MessageTopicOptions): MessageTopic<Encoded, string>;
+}
+
+/** Options of `Consumer.receive`. `timeoutMs` limits the wait for the first message. */
+export interface ReceiveOptions extends CallOptions {
+  /** Maximum number of messages to return; default 1. */
+  readonly max?: number;
 }

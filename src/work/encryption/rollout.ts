@@ -1,5 +1,5 @@
 /**
- * Tells the store which stage of encryption a client has reached, through the mark (`format-version.ts`) and the entry
+ * Tells the store which stage of encryption a client has reached, through the mark (`storage/format-version.ts`) and the entry
  * `rollout`, which says that plain and encrypted values may both be stored. The entry is never removed, because delayed
  * messages and dead letters outlast a rollout.
  *

@@ -16,6 +16,7 @@ import { clientClosed } from "../../client/session/errors.ts";
 import type { QuorateError } from "../../errors.ts";
 import { checkOptions } from "../../shared/arguments/check.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
+import type { ReceiveOptions } from "../api/interfaces.ts";
 import type { Policy, ShutdownEvent } from "../handlers/attempts/life-cycle.ts";
 import { MessageFailures } from "../handlers/message-failures.ts";
 import type { ClaimControl } from "../handlers/outages/throttle.ts";
@@ -25,13 +26,7 @@ import { type ActiveConsumer, interruptAll, trackConsumer } from "../handlers/sh
 import { iterateStarted, receiveStarted, Starts } from "../handlers/starts.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
 import { Rotation } from "./claims/rotation.ts";
-import {
-  CONSUMER,
-  type ConsumerOptions,
-  type ConsumerParts,
-  isFatal,
-  type ReceiveOptions,
-} from "./delivery/consumer-options.ts";
+import { CONSUMER, type ConsumerOptions, type ConsumerParts, isFatal } from "./delivery/consumer-options.ts";
 import { Deliverer, type OnUnreadable } from "./delivery/deliverer.ts";
 import type { Delivery } from "./delivery/delivery.ts";
 import { Dispatcher } from "./delivery/dispatcher.ts";
@@ -44,7 +39,7 @@ import { Partitions } from "./fleet/partitions.ts";
 import type { Sampler } from "./fleet/sample.ts";
 import { PauseState } from "./store/pause.ts";
 
-export type { ConsumerOptions, ReceiveOptions };
+export type { ConsumerOptions };
 
 /** Receives queue messages singly or in batches, and holds each until it is settled by `ack`, `retry` or `reject`. */
 export class Consumer<T> implements AsyncDisposable {

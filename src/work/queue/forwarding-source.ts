@@ -2,7 +2,7 @@
 
 import type { CallOptions, Store } from "../../client/connection/store.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import type { ReceiveOptions } from "./consumer.ts";
+import type { ReceiveOptions } from "../api/interfaces.ts";
 import type { Handled } from "./processor.ts";
 
 /** The parts of a message that are copied to the target. */

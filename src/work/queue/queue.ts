@@ -88,7 +88,7 @@ export interface QueueOwner {
    * The key prefixes under which the owner keeps messages that it has not enqueued yet. They count towards `maxLength`.
    */
   readonly backlogPrefixes: readonly ByteString[];
-  /** See `store/layout.ts`. */
+  /** See `../storage/layout.ts`. */
   readonly hasHiddenPartitions?: boolean;
 }
 

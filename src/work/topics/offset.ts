@@ -12,9 +12,6 @@ import type { ByteString } from "../../shared/wire/kv.ts";
 /** An offset that precedes all messages. */
 export const BEGINNING: ByteString = hex(0, STAMP_LENGTH);
 
-/** A consumer group's start or seek position. `time` (`Date` or Unix ms) selects the first message at or after it. */
-export type TopicFrom = "earliest" | "latest" | { readonly time: Date | number } | { readonly offset: string };
-
 export interface ParsedOffset {
   readonly partition: number;
   readonly partitionOffset: ByteString;

@@ -27,6 +27,7 @@ import * as is from "../../shared/arguments/rules.ts";
 import { currentTrace } from "../../shared/tracing/context.ts";
 import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import type { ByteString, RequestOp } from "../../shared/wire/kv.ts";
+import type { Published, PublishOptions } from "../api/topic-types.ts";
 import { chunksLost } from "../checks/errors.ts";
 import { messageHeaders } from "../checks/option-rules.ts";
 import type { StoredSettings } from "../queue/store/stored-settings.ts";
@@ -35,13 +36,6 @@ import { plaintextGuard } from "../storage/format-version.ts";
 import type { TopicLayout } from "./layout.ts";
 import { formatOffset } from "./offset.ts";
 import { encodeRecord, type TopicEnvelope } from "./record.ts";
-
-/** Options of `Topic.publish` and `Topic.publishAll`. */
-export interface PublishOptions extends CallOptions {
-  /** Partition key. Each consumer group receives messages with the same key one at a time, in order. */
-  readonly key?: string;
-  readonly headers?: Readonly<Record<string, string>>;
-}
 
 export const PUBLISH: Spec<PublishOptions> = {
   ...is.CALL,
@@ -53,12 +47,6 @@ export const PUBLISH: Spec<PublishOptions> = {
     jobid: "topics do not deduplicate; use queue.send() with id",
   },
 };
-
-/** The result of publishing a message. */
-export interface Published {
-  /** The message's position in the topic, which `TopicGroup.seek` accepts. */
-  readonly offset: string;
-}
 
 interface MarkedOptions extends PublishOptions {
   /** Whether the encryption mark refuses the message. */

@@ -16,6 +16,7 @@ import { checkOptions } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { byteString } from "../../shared/wire/byte-string.ts";
 import type { ByteString, KeyValue, RangeRequest } from "../../shared/wire/kv.ts";
+import type { TopicDeadLetter } from "../api/topic-types.ts";
 import { openReason } from "../encryption/message-encryption.ts";
 import {
   BULK,
@@ -33,18 +34,6 @@ import { decodeRecord, encodeRecord } from "./record.ts";
 
 /** Keeps a response of the largest inline messages under 4 MiB. */
 const LETTERS_PER_READ = 48;
-
-/** A message that a consumer group rejected or failed to process. */
-export interface TopicDeadLetter<T> {
-  readonly offset: string;
-  /** Null if the value cannot be decoded, or retention has deleted its chunks. */
-  readonly value: T | null;
-  readonly reason: string;
-  /** When the message was dead-lettered, in Unix milliseconds by the consumer's clock. */
-  readonly at: number;
-  readonly attempts: number;
-  readonly key: string | null;
-}
 
 /** Lists, replays and deletes a consumer group's dead letters. Each group has its own dead-letter queue. */
 export class TopicDeadLetters<T> {

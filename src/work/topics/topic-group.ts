@@ -21,6 +21,7 @@ import { checkOptions, invalidArgument, nested, pick, type Rule, type Spec } fro
 import * as is from "../../shared/arguments/rules.ts";
 import { bytesOf } from "../../shared/wire/byte-string.ts";
 import { type ByteString, type Compare, type RequestOp, SortOrder } from "../../shared/wire/kv.ts";
+import type { TopicFrom, TopicGroupOptions, TopicLag } from "../api/topic-types.ts";
 import { type BatchOptions, batchSettings } from "../handlers/batches/options.ts";
 import type { HandlerState } from "../handlers/handler-state.ts";
 import type { ForwardingSource } from "../queue/forwarding-source.ts";
@@ -32,18 +33,10 @@ import {
   type ProcessorOptions,
 } from "../queue/processor.ts";
 import { type GroupLayout, offsetOfMessage, type TopicLayout } from "./layout.ts";
-import { BEGINNING, offsetBeforeTime, parseOffset, previousOffset, type TopicFrom } from "./offset.ts";
+import { BEGINNING, offsetBeforeTime, parseOffset, previousOffset } from "./offset.ts";
 import { TOPIC_CONSUMER, TopicConsumer, type TopicConsumerOptions } from "./topic-consumer.ts";
 import { TopicDeadLetters } from "./topic-dead-letters.ts";
 import type { TopicMessage } from "./topic-message.ts";
-
-/** Consumer group settings. Use the same values in every member of the group. */
-export interface TopicGroupOptions {
-  /** Start position of a new group; default "earliest". An existing group resumes from its stored position. */
-  readonly from?: TopicFrom;
-  /** Maximum number of delivery attempts before a message is dead-lettered; default 5. */
-  readonly attempts?: number;
-}
 
 export const position: Rule = is.objectOr(
   nested({
@@ -59,15 +52,6 @@ export const GROUP: Spec<TopicGroupOptions> = { from: position, attempts: is.cou
 export interface TopicProcessorOptions
   extends Omit<ProcessorOptions, "prefetch" | "pollMs" | "visibilityMs">,
     TopicConsumerOptions {}
-
-/** The lag of a consumer group. */
-export interface TopicLag {
-  /** Total number of unprocessed messages. */
-  readonly messages: number;
-  /** Number of unprocessed messages in each partition. */
-  readonly partitions: readonly number[];
-  readonly dead: number;
-}
 
 export interface TopicGroupParts<T> {
   readonly sessions: SessionSource;

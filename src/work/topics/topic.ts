@@ -33,6 +33,7 @@ import { checkOptions, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { type MessageCapabilities, STORE_TOPIC } from "../api/capabilities.ts";
 import type { MessageTopic } from "../api/interfaces.ts";
+import type { Published, PublishOptions, TopicGroupOptions } from "../api/topic-types.ts";
 import { mismatch } from "../checks/errors.ts";
 import { rawCodecOf } from "../encryption/message-encryption.ts";
 import { HandlerState } from "../handlers/handler-state.ts";
@@ -41,9 +42,9 @@ import type { ForwardingSource } from "../queue/forwarding-source.ts";
 import { EncryptionMark } from "../queue/store/encryption-mark.ts";
 import { checkKeyLengths } from "../storage/key-lengths.ts";
 import { TopicLayout } from "./layout.ts";
-import { PUBLISH, type Published, Publisher, type PublishOptions } from "./publisher.ts";
+import { PUBLISH, Publisher } from "./publisher.ts";
 import { type Retention, Trimmer } from "./retention.ts";
-import { TopicGroup, type TopicGroupOptions } from "./topic-group.ts";
+import { TopicGroup } from "./topic-group.ts";
 import type { RetentionState, TopicServices, TopicState } from "./topic-state.ts";
 
 /** Topic settings. Use the same values in every client of the topic. */

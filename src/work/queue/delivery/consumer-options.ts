@@ -39,12 +39,6 @@ export const CONSUMER: Spec<ConsumerOptions> = {
   pollMs: pollInterval,
 };
 
-/** Options of `Consumer.receive`. `timeoutMs` limits the wait for the first message. */
-export interface ReceiveOptions extends CallOptions {
-  /** Maximum number of messages to return; default 1. */
-  readonly max?: number;
-}
-
 /** What a processor or a task worker asks of its consumer. */
 export interface ClaimOptions {
   /** The number of handlers that the consumer supplies, for the worker registry. Default: the prefetch count. */

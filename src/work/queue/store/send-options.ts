@@ -44,7 +44,7 @@ export interface OwnerSendOptions extends SendOptions {
   readonly ignoresMaxLength?: boolean;
   /** A further limit, on the messages under one prefix. */
   readonly part?: { readonly prefix: string; readonly description: string; readonly maxLength: number };
-  /** Refuses the message if its task type is marked as encrypted; see `format-version.ts`. */
+  /** Refuses the message if its task type is marked as encrypted; see `storage/format-version.ts`. */
   readonly isPlaintext?: boolean;
 }
 

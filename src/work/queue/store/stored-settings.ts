@@ -1,6 +1,6 @@
 /**
  * What a client knows of the stored settings of one task type, queue or topic. One request reads the format key, which is
- * also the encryption mark (`format-version.ts`), the optional entries below it, and a task type's record
+ * also the encryption mark (`storage/format-version.ts`), the optional entries below it, and a task type's record
  * (`../../tasks/store/options/type-settings.ts`). For a user who may not read them, there are none.
  *
  * This copy can be out of date, so sends keep their own guard. But a server logs even the writes that it refuses, so a
@@ -200,7 +200,7 @@ export class StoredSettings {
     return loading === undefined && this.#waitingSends === 0 ? session : this.#holdSend(session, loading, ctx);
   }
 
-  /** Stores a writer's stage (`rollout.ts`), once for each cluster. Never rejects: the next call tries again. */
+  /** Stores a writer's stage (`encryption/rollout.ts`), once for each cluster. Never rejects: the next call tries again. */
   markEncrypted(encryption: Encryption | undefined): Promise<void> | undefined {
     if (encryption === undefined) return undefined;
     this.#checkGeneration();
