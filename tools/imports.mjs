@@ -16,6 +16,7 @@ import {
   TEST_PACKAGES,
   THROUGH_PORTS,
   WORK_ENTRIES,
+  WORK_FOLDERS,
 } from "./layers.mjs";
 
 const TEST_CODE = "(\\.test\\.ts$|/testing/)";
@@ -72,6 +73,8 @@ export async function checkImports(root) {
     }
     if (!hasNoLayer && inside !== undefined && !FOLDERS.some((folder) => file.startsWith(`src/${folder}/`)))
       problems.push(`${file}: its folder is not in FOLDERS; add it to tools/layers.mjs`);
+    if (file.startsWith("src/work/") && !isTestCode(file) && ![...WORK_FOLDERS, ...WORK_ENTRIES].includes(inside))
+      problems.push(`${file}: it is in neither WORK_FOLDERS nor WORK_ENTRIES; add it to tools/layers.mjs`);
     if (file.startsWith("src/work/") && file !== `${TASKS}/submit/commit.ts` && !isTestCode(file)) {
       const [, name] = TASK_SENDS.exec(readFileSync(join(root, file), "utf8")) ?? [];
       if (name !== undefined) problems.push(`${file}: it calls ${name}; submit through ${TASKS}/submit/commit.ts`);
@@ -104,13 +107,12 @@ const RULE_DESCRIPTIONS = {
   "to-test": "shipped code must not import test code",
   "folder-order": "a folder of src/ may import only from earlier ones; see FOLDERS in tools/layers.mjs",
   "backend-to-server": "a backend must not import the server",
-  "work-to-operations": "operations/ is above the rest of work/; move the code that both need down",
+  "work-folders": "a folder of work/ may import only from earlier ones; see WORK_FOLDERS in tools/layers.mjs",
   "task-folders": "a folder of tasks/ may import only from earlier ones; see TASK_LAYERS in tools/layers.mjs",
   "queue-folders": "a folder of queue/ may import only from earlier ones; see QUEUE_FOLDERS in tools/layers.mjs",
   "work-entries": "a front end may import only WORK_ENTRIES of tools/layers.mjs; add its logic to work/operations/",
   "entity-entry": "a front end may import only operations.ts of entities/, which the library must not import",
   "entry-point-code": "import only types from an entry point, whose code would load the whole library",
-  "queue-to-tasks": "queues, topics and their shared files must not import tasks or schedules",
 };
 
 function rules() {
@@ -153,15 +155,12 @@ function rules() {
       return forbidden("folder-order", from, { path: later });
     }),
     forbidden("backend-to-server", { path: "^src/backends/", pathNot: TEST_CODE }, { path: "^src/(server|embedded)/" }),
-    forbidden(
-      "work-to-operations",
-      { path: "^src/work/(?!operations/)", pathNot: workEntries },
-      { path: "^src/work/operations/" },
-    ),
-    forbidden(
-      "queue-to-tasks",
-      { path: "^src/work/(?!tasks/|schedules/|operations/)", pathNot: workEntries },
-      { path: "^src/work/(tasks|schedules)/" },
+    ...WORK_FOLDERS.slice(0, -1).map((folder, at) =>
+      forbidden(
+        "work-folders",
+        { path: `^src/work/${folder}/`, pathNot: TEST_CODE },
+        { path: `^src/work/(${WORK_FOLDERS.slice(at + 1).join("|")})/` },
+      ),
     ),
     forbidden("work-entries", { path: FRONT_END, pathNot: TEST_CODE }, { path: "^src/work/", pathNot: workEntries }),
     forbidden("entity-entry", { path: FRONT_END, pathNot: TEST_CODE }, { path: "^src/entities/(?!operations\\.ts$)" }),

@@ -152,8 +152,8 @@ const VIOLATIONS = [
   ["a folder importing its later subfolder", "src/work/tasks/run/a.ts", 'import "./steps/calls.ts";', "task-folders"],
   ["the store importing a run", "src/work/tasks/store/a.ts", 'import "../run/scheduler.ts";', "task-folders"],
   ["claims importing the queue API", "src/work/queue/claims/a.ts", 'import "../queue.ts";', "queue-folders"],
-  ["the queue importing tasks", "src/work/queue/a.ts", 'import "../tasks/tasks.ts";', "queue-to-tasks"],
-  ["a shared work file importing tasks", "src/work/a.ts", 'import "./tasks/tasks.ts";', "queue-to-tasks"],
+  ["the queue importing tasks", "src/work/queue/a.ts", 'import "../tasks/tasks.ts";', "work-folders"],
+  ["storage importing the queue", "src/work/storage/a.ts", 'import "../queue/queue.ts";', "work-folders"],
   [
     "the client importing the server",
     "src/client/kv/a.ts",
@@ -167,7 +167,7 @@ const VIOLATIONS = [
     'import "../server/replica/replica.ts";',
     "backend-to-server",
   ],
-  ["tasks importing operations", "src/work/tasks/a.ts", 'import "../operations/operator.ts";', "work-to-operations"],
+  ["tasks importing operations", "src/work/tasks/a.ts", 'import "../operations/operator.ts";', "work-folders"],
   ["an import of a missing file", "src/server/persistence/a.ts", 'import "./gone.ts";', "unresolved"],
 ];
 for (const [name, path, text, rule] of VIOLATIONS) {
@@ -198,6 +198,14 @@ test("reports a folder of tasks/ without a layer", async () => {
   assert.deepEqual(await problemsWith({ "src/work/tasks/run/utils/a.ts": "export {};" }), [
     "src/work/tasks/run/utils/a.ts: its folder has no layer; add it to tools/layers.mjs",
   ]);
+});
+
+test("reports a folder or a file of work/ without a place", async () => {
+  for (const path of ["src/work/utils/a.ts", "src/work/a.ts"]) {
+    assert.deepEqual(await problemsWith({ [path]: "export {};" }), [
+      `${path}: it is in neither WORK_FOLDERS nor WORK_ENTRIES; add it to tools/layers.mjs`,
+    ]);
+  }
 });
 
 test("reports a submission that bypasses submit/commit.ts", async () => {

@@ -82,6 +82,21 @@ export const MODULES = {
   "shared/collections": { layer: 0, pure: true },
 };
 
+/** The folders of `work`, lowest first. Shipped code imports only from its own folder and from earlier ones. */
+export const WORK_FOLDERS = [
+  "checks",
+  "storage",
+  "encryption",
+  "handlers",
+  "api",
+  "queue",
+  "topics",
+  "forwarding",
+  "tasks",
+  "schedules",
+  "operations",
+];
+
 /**
  * The layers of `work/tasks` and the folders of each, lowest first. A file imports only from its own folder and
  * from earlier ones, and a subfolder has a place of its own. The files directly in `tasks/` are the public classes,

@@ -73,6 +73,7 @@ import { shutDownConsumers } from "../work/handlers/shutdown.ts";
 import { allWorkers, type WorkerInfo, type WorkerListOptions } from "../work/handlers/worker-registry.ts";
 import { QUEUE, Queue, type QueueOptions } from "../work/queue/queue.ts";
 import { type QueueServices, queueServices } from "../work/queue/queue-state.ts";
+import { refuseSchedules } from "../work/schedules/erase-check.ts";
 import { Schedules } from "../work/schedules/schedules.ts";
 import { warnBeforeQuota } from "../work/storage/quota-check.ts";
 import { hooksOption, type TaskHooks } from "../work/tasks/run/hooks.ts";
@@ -188,7 +189,7 @@ export class Quorate implements AsyncDisposable {
     store.databaseServer?.activity.onIdle(() => this.#writers.closeIfUnused());
     this.#queues = queueServices(this.#session, this.#writers);
     this.#topics = topicServices(this.#session, this.#writers);
-    this.tasks = new Tasks(this.#session, this.#writers);
+    this.tasks = new Tasks(this.#session, this.#writers, refuseSchedules);
     this.entities = new Entities(this.#writers, this.tasks);
     this.tasks.setHooks(options.hooks);
     this.schedules = new Schedules(this.#session, (name) => this.tasks.type(name));

@@ -1,44 +1,16 @@
-/** The errors of `erase.ts` that name what is in its way: a schedule, or what holds the unfinished tasks. */
+/** The error of `erase.ts` that names what holds the unfinished tasks. */
 
-import type { Store } from "../../client/connection/store.ts";
 import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
-import { prefixRange } from "../../client/kv/requests.ts";
-import { scanValues } from "../../client/kv/value-scan.ts";
 import { GrpcStatus, QuorateError } from "../../errors.ts";
 import { formatDuration } from "../../shared/arguments/duration.ts";
-import { nameOf, PREFIX, submitOptionsOf, tryDecodeSchedule } from "../schedules/stored-schedule.ts";
 import type { TaskSummary } from "./admin/listing/list.ts";
 import type { TaskHold } from "./admin/listing/status.ts";
-import { refusal } from "./format/advice.ts";
-import { hasLabels, type TaskLabels } from "./format/task/labels.ts";
 import type { TaskType } from "./task-type.ts";
 import { readHeldByOf } from "./views/held-by.ts";
 
 /** Among these, a timeout names the held tasks first, because the others may only wait for them. */
 export const EXAMINED_TASKS = 20;
 const NAMED_TASKS = 3;
-
-/**
- * A role that may not read the schedules skips this check.
- * @throws QuorateError `FAILED_PRECONDITION` if a schedule would submit more tasks with these labels
- */
-export async function refuseSchedules(store: Store, labels: TaskLabels, ctx: OperationContext): Promise<void> {
-  try {
-    for await (const { kvs } of scanValues(store, prefixRange(PREFIX), {}, () => ctx.callOptions())) {
-      for (const kv of kvs) {
-        const schedule = tryDecodeSchedule(kv);
-        // A paused schedule has no next occurrence either.
-        if (typeof schedule?.next !== "number" || !hasLabels(submitOptionsOf(schedule).labels, labels)) continue;
-        const problem = `the schedule ${JSON.stringify(nameOf(kv.key))} would submit more tasks with these labels`;
-        throw refusal(
-          () => `nothing was cancelled or deleted, because ${problem}. Delete or pause it, and erase again`,
-        );
-      }
-    }
-  } catch (error) {
-    if (!hasCode(error, "PERMISSION_DENIED")) throw error;
-  }
-}
 
 interface Unfinished {
   readonly count: number;

@@ -28,7 +28,7 @@ import type { TaskCountOptions, TaskSummary } from "./admin/listing/list.ts";
 import { AllTypes, type PauseKeyOptions } from "./all-types.ts";
 import type { CancelAllOptions } from "./bulk/cancel.ts";
 import type { TaskPurgeOptions } from "./bulk/remove.ts";
-import { erase, type TaskEraseOptions } from "./erase.ts";
+import { type EraseCheck, erase, type TaskEraseOptions } from "./erase.ts";
 import type { TaskStage } from "./format/stage.ts";
 import type { TaskMessages } from "./format/task/message-types.ts";
 import type { TaskHooks } from "./run/hooks.ts";
@@ -103,15 +103,18 @@ export class TaskDefinition<
  */
 export class Tasks {
   readonly #services: TaskServices;
+  readonly #eraseCheck: EraseCheck;
 
   /** @internal Use `q.tasks`. */
   constructor(
     sessions: SessionSource,
     writers: SessionSource,
+    eraseCheck: EraseCheck,
     codecs: TaskServices["codecs"] = new Map(),
     messageSchemas: TaskServices["messageSchemas"] = new Map(),
     stateOf: TaskServices["stateOf"] = typeStates(sessions.store),
   ) {
+    this.#eraseCheck = eraseCheck;
     this.#services = {
       sessions,
       writers,
@@ -132,7 +135,7 @@ export class Tasks {
   /** @internal Returns the same tasks with other codecs, for the dashboard. */
   withCodecs(replace: (codecs: TaskServices["codecs"]) => TaskServices["codecs"]): Tasks {
     const { sessions, writers, codecs, messageSchemas, stateOf } = this.#services;
-    return new Tasks(sessions, writers, replace(codecs), messageSchemas, stateOf);
+    return new Tasks(sessions, writers, this.#eraseCheck, replace(codecs), messageSchemas, stateOf);
   }
 
   /** @internal Returns the option `schema` that this client has last given a type, for the dashboard. */
@@ -230,7 +233,7 @@ export class Tasks {
    * or a task that it lets run has failed or remains; `TIMEOUT` if a task has not ended within `waitMs`
    */
   erase(options: TaskEraseOptions): Promise<number> {
-    return erase(this.#services.sessions.store, (name) => this.type(name), options);
+    return erase(this.#services.sessions.store, (name) => this.type(name), this.#eraseCheck, options);
   }
 
   /**
