@@ -11,7 +11,6 @@
  * flight per partition, which preserves the order of its messages.
  */
 
-import type { CallOptions } from "../../client/connection/store.ts";
 import { BatchCaller, type Caller, stillWanted, WithdrawnError } from "../../client/context/caller.ts";
 import { hasCode, type OperationContext } from "../../client/context/operation-context.ts";
 import { opsOf, resultsOf } from "../../client/kv/multi-read.ts";

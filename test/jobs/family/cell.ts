@@ -1,7 +1,7 @@
 /** Plays one cell of `rules.ts` on any version: it links a task to one relative, acts on the task, and observes the relative. */
 import { rangeRequest } from "../../../src/client/kv/requests.ts";
+import type { Staging } from "../../../src/client/kv/staging.ts";
 import type { Quorate, RunningTask, SubmitOptions, TaskHandle, TaskType } from "../../../src/index.ts";
-import type { Staging } from "../../../src/transactions/store/staged-writes.ts";
 import type { TransactionMessage } from "../../../src/work/tasks/sending-tasks.ts";
 import type { RelayStaging } from "../../../src/work/tasks/submit/relay.ts";
 import type { Action, Link } from "./rules.ts";

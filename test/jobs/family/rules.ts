@@ -12,7 +12,7 @@ export type Action = "cancel" | "cancelAll" | "replace" | "retry" | "rewind" | "
 export type Link =
   "call" | "spawn" | "earlierChild" | "member" | "dependant" | "follower" | "sentMessage" | "relay" | "formerHolder";
 
-type State = TaskStatus["state"] | "none";
+type State = TaskStatus<unknown>["state"] | "none";
 
 /**
  * The relative's state before the action, and once workers have reacted to it. `new` is a relative that has been submitted

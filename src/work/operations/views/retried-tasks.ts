@@ -4,7 +4,7 @@ import { getPrefixOp, readKeys, readNamed } from "../../../client/kv/multi-read.
 import { scanValues } from "../../../client/kv/value-scan.ts";
 import type { ByteString } from "../../../shared/wire/kv.ts";
 import { wasHandedBack } from "../../queue/store/attempt-count.ts";
-import { messageIdOf } from "../../queue/store/layout.ts";
+import { messageIdOf } from "../../storage/layout.ts";
 import { checkFilter, FILTER } from "../../tasks/admin/listing/filter.ts";
 import { summarize } from "../../tasks/admin/listing/list.ts";
 import { Matcher } from "../../tasks/admin/listing/match.ts";

@@ -1,4 +1,3 @@
-import type { CallOptions } from "../../../client/connection/store.ts";
 import type { OperationContext } from "../../../client/context/operation-context.ts";
 import type { Encryption } from "../../../client/kv/encryption.ts";
 import type { SessionSource } from "../../../client/session/session.ts";
