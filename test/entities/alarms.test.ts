@@ -203,3 +203,19 @@ test("an outage while an alarm's task is admitted is not a failure of the alarm"
   const seen = defineTimers(q, { ring }).get("a", { timeoutMs: MINUTE }).look();
   assert.deepEqual([await run(seen), await run(jobs.count())], [["x"], 1]);
 });
+
+test("a cancelled wake-up does not hold back alarms for more than an hour", async () => {
+  const { world, run, connect } = setUp();
+  const { q } = connect();
+  const timers = defineTimers(q);
+  await run(timers.get("a").set("x", 1_000));
+  const wakes = q.tasks.type("timer/alarms");
+  const [{ id }] = await run(Array.fromAsync(wakes.list()));
+  await run(wakes.handle(id).cancel());
+  const later = connect();
+  later.store.clock.wallClock = () => q.store.clock.wallClock() + HOUR + MINUTE;
+  defineTimers(later.q).start();
+  await run(defineTimers(later.q).get("a").set("y", 1_000));
+  await world.advance(3_000);
+  assert.deepEqual(await run(timers.read("a")), { rung: ["x", "y"] });
+});

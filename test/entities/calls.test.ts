@@ -333,3 +333,16 @@ test("the cache evicts the least recently used records", () => {
   }
   assert.deepEqual([cache.take("k0"), cache.take("k999"), cache.take("hot")], [undefined, entry, entry]);
 });
+
+test("busy keys keep sharing their writes", async () => {
+  const { run, connect } = setUp();
+  const { q, store, requests } = connect();
+  // As in Node, this runs between two timers of one iteration.
+  store.clock.afterEvent = (callback) => queueMicrotask(() => process.nextTick(callback));
+  const wallets = defineWallets(q);
+  const depositOften = async (_, at) => {
+    for (let round = 0; round < 10; round++) await wallets.get(`k${at}`).deposit(1);
+  };
+  await run(Promise.all(Array.from({ length: 16 }, depositOften)));
+  assert.equal(writesIn(requests).length, 10);
+});

@@ -1,7 +1,7 @@
 /** The tasks and messages of methods. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
-import { MINUTE, scripted, setUp } from "./world.ts";
+import { MINUTE, scripted, setUp, writesIn } from "./world.ts";
 
 function defineLogs(q, options = {}, methods = {}) {
   const add = (log, line) => {
@@ -191,3 +191,13 @@ for (const end of ["failed", "dropped"]) {
     assert.deepEqual(await run(logs.read("a")), ["open"]);
   });
 }
+
+test("two calls of a write may submit the same task ID", async () => {
+  const { run, connect } = setUp();
+  const { q, requests } = connect();
+  const report = q.tasks.type("report");
+  const { call } = scripted(q);
+  await run(Promise.all([1, 2].map((input) => call((entity) => entity.submit(report, input, { id: "first" })))));
+  assert.equal(writesIn(requests).length, 1);
+  assert.equal((await run(report.handle("first").status({ details: true }))).input, 1);
+});

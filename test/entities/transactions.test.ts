@@ -144,3 +144,21 @@ test("a message of a committed transaction is not overtaken while its outbox wai
   await world.advance(2_000);
   assert.deepEqual([await run(logs.read("k0")), await run(logs.read("k14"))], [["first", "second"], ["first"]]);
 });
+
+test("a cached record is not written while a prepared transaction locks it", async () => {
+  const { world, run, q, east } = twoStores();
+  await run(east.get("ada").set(100));
+  // A transaction does not claim an idle key, so only its lock stops the call.
+  await world.advance(2_000);
+  const vote = Promise.withResolvers();
+  const ignore = async () => undefined;
+  const branch = { handle: { touch: ignore }, prepare: () => vote.promise, rollback: ignore };
+  const slow = { name: "slow", begin: async () => branch, commit: ignore, abort: ignore, inDoubt: async () => [] };
+  const transfer = q.transaction(async (tx) => [await tx.on(east).get("ada").withdraw(30), await tx.on(slow).touch()]);
+  await world.advance(100);
+  const deposit = east.get("ada").deposit(1);
+  await world.advance(100);
+  vote.resolve("yes");
+  await run(transfer);
+  assert.deepEqual([await run(deposit), await run(east.read("ada"))], [71, { cents: 71 }]);
+});

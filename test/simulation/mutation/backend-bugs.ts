@@ -1,4 +1,5 @@
 /** One-line bugs that break a main guarantee of each backend, and the tests of the gate that catch them. */
+import { ENTITY_BUGS } from "./entity-bugs.ts";
 import type { Patch } from "./mutant.ts";
 
 export interface BackendBug {
@@ -14,6 +15,7 @@ export interface BackendBug {
 }
 
 export const BACKEND_BUGS: readonly BackendBug[] = [
+  ...ENTITY_BUGS,
   {
     name: "embedded-restart-ends-remote-sessions",
     patches: [

@@ -2,6 +2,7 @@
 import type { Mutant } from "./mutant.ts";
 import { coordinator } from "./mutants/coordinator.ts";
 import { elections } from "./mutants/elections.ts";
+import { entities } from "./mutants/entities.ts";
 import { fastPaths } from "./mutants/fast-paths.ts";
 import { keyspace } from "./mutants/keyspace.ts";
 import { leases } from "./mutants/leases.ts";
@@ -45,5 +46,6 @@ export const mutants: readonly Mutant[] = [
   ...routing,
   ...work,
   ...steps,
+  ...entities,
   ...fastPaths,
 ];

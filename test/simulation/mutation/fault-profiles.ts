@@ -75,6 +75,8 @@ export type ProfileName =
   | "worker outages"
   | "unique keys"
   | "routing"
+  | "entities"
+  | "entity transfers"
   | "fairness"
   | "cancelled workflows"
   | "shared message names"
@@ -496,11 +498,30 @@ const profiles: Readonly<Record<ProfileName, FaultProfile>> = {
     },
   },
 
-  /** Clients compete for unique keys, and crash. */
+  entities: {
+    shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, entities: true, members: 1, faults: [] }),
+  },
+
+  /** Transfers stay prepared for long, and keys are idle for long enough that a transfer does not claim them. */
+  "entity transfers": {
+    shape: ({ seed, cluster }) => {
+      const plan = drawPlan(seed, {
+        engine: cluster.engine,
+        entities: true,
+        members: 1,
+        faults: [],
+        durationMs: 12_000,
+      });
+      const entities = { accounts: 6, atOnce: 2, transfers: 0.3, annexMs: 150, wallShiftsMs: [] };
+      return { ...plan, recipes: plan.recipes && { ...plan.recipes, programs: 3, thinkMs: 150, faults: [], entities } };
+    },
+  },
+
   routing: {
     shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, routing: true, members: 1, faults: [] }),
   },
 
+  /** Clients compete for unique keys, and crash. */
   "unique keys": {
     shape: ({ seed, cluster }) => drawPlan(seed, { engine: cluster.engine, unique: true, members: 1, faults: [] }),
   },
