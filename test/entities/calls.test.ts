@@ -68,7 +68,7 @@ test("reads of one key share one copy of its record, and calls of separate event
   assert.equal(requests.length, 1);
   assert.equal(requests[0].success.filter(({ request }) => request.key === "entity/wallet//state/ada").length, 1);
   const later = async () => {
-    for (let wait = 0; wait < 50; wait++) await undefined;
+    for (let wait = 0; wait < 50; wait++) await Promise.resolve();
     await wallets.get("bob").deposit(1);
   };
   await run(Promise.all([wallets.get("ada").deposit(1), later()]));
@@ -94,7 +94,7 @@ test("four clients that keep calling one key all make progress, with under two w
   const counts = await run(Promise.all(streams));
   const total = counts.reduce((sum, count) => sum + count);
   const requests = clients.flatMap((client) => client.requests);
-  assert.ok(Math.min(...counts) > total / 10, `${counts}`);
+  assert.ok(Math.min(...counts) > total / 10, counts.join());
   assert.ok(writesIn(requests).length < 2 * total && requests.length < 2.3 * total, `${requests.length} for ${total}`);
   assert.deepEqual(await run(defineWallets(clients[0].q).read("hot")), { cents: total });
 });

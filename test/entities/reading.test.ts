@@ -124,7 +124,7 @@ test("a new watch starts with the current state and never goes back, although th
 test("an error of the store's watch reaches each watch of the key, and a later watch starts afresh", async () => {
   const { run, connect } = setUp();
   const { q, store } = connect();
-  const { watch } = store;
+  const watch = store.watch.bind(store);
   const refusal = new Error("refused");
   store.watch = () => {
     throw refusal;
