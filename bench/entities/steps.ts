@@ -13,7 +13,8 @@ const IN_FLIGHT = { peer: 64, store: 512 };
 export class Steps {
   readonly #counters: Counters;
   readonly #client: Quorate | undefined;
-  #fired = 0;
+  /** The keys whose alarms this process has run. An alarm may run again before it commits. */
+  readonly #fired = new Set<string>();
   #worker: { drain(): Promise<void> } | undefined;
   #watches: AsyncGenerator<{ count: number } | null, void>[] = [];
 
@@ -64,14 +65,14 @@ export class Steps {
   }
 
   startWorker(): void {
-    this.#fired = 0;
+    this.#fired.clear();
     this.#worker = this.#timers.start();
   }
 
-  /** Returns how often this process has run an alarm. */
+  /** Returns after a pause, so that it can be polled. */
   async fired(): Promise<number> {
     await delay(50);
-    return this.#fired;
+    return this.#fired.size;
   }
 
   async stopWorker(): Promise<void> {
@@ -126,7 +127,7 @@ export class Steps {
       methods: { set: (timer, at: number) => timer.setAlarm("fire", { at }) },
       alarms: {
         fire: (timer) => {
-          this.#fired += 1;
+          this.#fired.add(timer.key);
           timer.state.count += 1;
         },
       },
