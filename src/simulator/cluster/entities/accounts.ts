@@ -67,7 +67,7 @@ function startAccounts({ shared, incarnation }: ClientContext, quorate: Quorate,
     }
     return change(account, run, -amounts.reduce((sum, amount) => sum + amount, 0));
   };
-  const accounts: Accounts = quorate.entities.define(ENTITY_NAME, {
+  const accounts = quorate.entities.define(ENTITY_NAME, {
     initial: (): AccountState => ({ balance: OPENING_BALANCE, head: NO_RUN }),
     whenMessageFails: notices,
     methods: {
