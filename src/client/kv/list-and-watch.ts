@@ -14,7 +14,7 @@ import { BACKGROUND, type BackgroundOption } from "../../shared/arguments/backgr
 import type { ByteString, KeyValue, WatchEvent } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { clusterGeneration } from "../connection/cluster-change.ts";
-import type { Store, WatchCall } from "../connection/store.ts";
+import type { Store, Watch, WatchCall } from "../connection/store.ts";
 import { hasCode, isRetryable, OperationContext } from "../context/operation-context.ts";
 import { rangeRequest } from "./requests.ts";
 
@@ -44,6 +44,17 @@ export interface RangeState {
   readonly events: readonly WatchEvent[];
 }
 
+/** Lets a caller learn that the latest state is still current, with `Watch.requestProgress`. */
+export interface ProgressListener {
+  onWatch(watch: Watch): void;
+  /** Called if the range has not changed between the latest state and `revision`. */
+  onProgress(revision: number): void;
+}
+
+interface ListAndWatchOptions extends WatchCall, BackgroundOption {
+  readonly listener?: ProgressListener;
+}
+
 /**
  * Yields the states of a range until `signal` is aborted, which ends the iteration without an error. `background` is
  * passed to the underlying watch. With `acceptsEarly`, the guarantees above do not cover the keys that it selects.
@@ -53,7 +64,7 @@ export interface RangeState {
 export async function* listAndWatch(
   store: Store,
   range: KeyRange & { readonly acceptsEarly?: (event: WatchEvent) => boolean },
-  { signal, background = false, [BACKGROUND]: yields = false }: WatchCall & BackgroundOption = {},
+  { signal, background = false, [BACKGROUND]: yields = false, listener }: ListAndWatchOptions = {},
   without: readonly WatchEvent["type"][] = [],
   first: ByteString | Listing = range.key,
 ): AsyncGenerator<RangeState, void, undefined> {
@@ -82,9 +93,14 @@ export async function* listAndWatch(
         // range again.
         if (generation !== clusterGeneration(store)) continue;
         const request = { ...range, startRevision: revision + 1, prevKv: false, without, progress: false };
-        for await (const batch of store.watch(request, { signal: watching.signal, background })) {
+        const watch = store.watch(request, { signal: watching.signal, background });
+        listener?.onWatch(watch);
+        for await (const batch of watch) {
           backoff.reset();
-          if (batch.events.length === 0) continue;
+          if (batch.events.length === 0) {
+            listener?.onProgress(batch.revision);
+            continue;
+          }
           for (const event of batch.events) applyEvent(kvs, event);
           yield { revision: batch.revision, generation, kvs, events: batch.events };
         }

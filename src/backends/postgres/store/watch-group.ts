@@ -61,6 +61,11 @@ export class WatchGroup {
     this.#byRange.remove(watch.request.key, endOf(watch.request), watch);
   }
 
+  /** From now on, tells a member how far each read has come. A watch that has just been added learns that anyway. */
+  reportProgress(watch: RemoteWatch): void {
+    if (this.#joining.has(watch) || this.#joined.has(watch)) this.#withProgress.add(watch);
+  }
+
   /** Whether a watch that may cover a key with this prefix passes `test`. */
   some(prefix: ByteString, test: (watch: RemoteWatch) => boolean): boolean {
     return this.#byRange.someWithPrefix(prefix, test);

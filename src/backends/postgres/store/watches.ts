@@ -106,6 +106,12 @@ export class Watches {
       bufferBytes: BUFFER_BYTES,
       onDrained: () => this.#assign(watch),
       onStopped: stop,
+      requestProgress: () => {
+        this.#current.reportProgress(watch);
+        this.#lagging.reportProgress(watch);
+        this.#readAll();
+        return true;
+      },
       onEnd: () => {
         this.#watches.delete(watch);
         if (interest !== null) this.#routing.remove(interest);

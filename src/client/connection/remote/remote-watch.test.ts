@@ -17,7 +17,7 @@ async function delivered(dropsOvertaken: boolean, early: readonly number[]): Pro
   const request = { key: "a", rangeEnd: "c", startRevision: 1, prevKv: false, without: [], progress: false };
   const ignore = () => undefined;
   const ports = { freshness: new Freshness(), bufferBytes: 1e6, onDrained: ignore, onStopped: ignore, onEnd: ignore };
-  const watch = new RemoteWatch({ ...request, dropsOvertaken }, ports);
+  const watch = new RemoteWatch({ ...request, dropsOvertaken }, { ...ports, requestProgress: () => false });
   for (const revision of early) watch.addEarly(EVENTS[revision - 1]);
   for (const event of EVENTS) watch.addEvents(event.kv.modRevision, [event]);
   const closed = storeErrors.closed("watch");

@@ -15,6 +15,8 @@ export interface RemoteWatchPorts {
   onStopped(watch: RemoteWatch): void;
   /** Called when the watch has ended, for any reason. */
   onEnd(): void;
+  /** See `Watch.requestProgress`. */
+  requestProgress(watch: RemoteWatch, revision: number): boolean;
 }
 
 /**
@@ -39,6 +41,8 @@ export class RemoteWatch implements Watch {
    * after it.
    */
   readonly #seenAtStart: number;
+  /** The highest revision for which the consumer has requested progress. */
+  #wantedRevision = 0;
   #queue: WatchBatch[] = [];
   #bytes = 0;
   /** The revisions of the events that `addEarly` has delivered, by `#nameOf`, until `addEvents` gets them too. */
@@ -123,8 +127,24 @@ export class RemoteWatch implements Watch {
   /** Records that all events up to and including `revision` have been received. */
   recordProgress(revision: number): void {
     if (this.#end !== null || this.#nextRevision === 0 || revision < this.#nextRevision) return;
+    const isWanted = this.request.progress || this.#nextRevision <= this.#wantedRevision;
     this.#nextRevision = revision + 1;
-    if (!this.request.progress) return;
+    if (isWanted) this.#pushProgress(revision);
+  }
+
+  requestProgress(revision: number): boolean {
+    if (this.#end !== null || this.isPaused) return false;
+    if (revision < this.#nextRevision) {
+      this.#pushProgress(this.#nextRevision - 1);
+      return true;
+    }
+    if (revision <= this.#wantedRevision) return true;
+    if (!this.#ports.requestProgress(this, revision)) return false;
+    this.#wantedRevision = revision;
+    return true;
+  }
+
+  #pushProgress(revision: number): void {
     // Of consecutive progress notifications, only the latest is needed.
     if (this.#queue.at(-1)?.events.length === 0) this.#queue.pop();
     else this.#bytes += OVERHEAD_BYTES;

@@ -27,6 +27,9 @@ import type { Connected } from "./member.ts";
 import type { RemoteWatch } from "./remote-watch.ts";
 import { watchProbe } from "./watch-probe.ts";
 
+/** A member ignores some progress requests, and each of those stays outstanding. */
+const MAX_PROGRESS_REQUESTS = 10_000;
+
 interface Entry {
   /** The ID that the server uses; null until that is known. */
   id: number | null;
@@ -144,6 +147,15 @@ export class WatchStream {
   drop(watch: RemoteWatch): void {
     const entry = this.#byWatch.get(watch);
     if (entry !== undefined) this.#drop(entry);
+  }
+
+  /** Returns whether a progress notification can be expected for `watch`, now that the cluster has reached `revision`. */
+  requestProgressOf(watch: RemoteWatch, revision: number): boolean {
+    const creationNumber = this.#byWatch.get(watch)?.creationNumber ?? null;
+    if (creationNumber === null || !this.#trustsProgress || !this.#reportsProgress(revision)) return false;
+    if (this.#progressRequests.length >= MAX_PROGRESS_REQUESTS) return false;
+    this.#requestProgress();
+    return creationNumber <= (this.#progressRequests[0] ?? 0);
   }
 
   close(): void {
@@ -350,10 +362,8 @@ export class WatchStream {
     if (this.#server === "proxy") this.#ports.checkRevision(watch);
   }
 
-  #reportsProgress(): boolean {
-    return (
-      this.#server === "member" && [...this.#byWatch.values()].every((entry) => entry.startRevision <= this.#revision)
-    );
+  #reportsProgress(revision = this.#revision): boolean {
+    return this.#server === "member" && this.#byWatch.values().every((entry) => entry.startRevision <= revision);
   }
 
   #requestProgress(): void {

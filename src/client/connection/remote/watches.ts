@@ -97,6 +97,8 @@ export class Watches {
         signal?.removeEventListener("abort", abort);
         releaseHold();
       },
+      requestProgress: (_, revision) =>
+        this.#streams.keys().some((stream) => stream.requestProgressOf(watch, revision)),
     });
     const releaseHold = background ? (): void => undefined : inFlight.hold();
     signal?.addEventListener("abort", abort, { once: true });
