@@ -4,7 +4,7 @@
  */
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import type { LeaseId } from "../../shared/wire/kv.ts";
-import type { Store } from "../connection/store.ts";
+import type { LeaseGrant, Store } from "../connection/store.ts";
 
 /** A longer window is left to expire, because the delay is a small part of it. */
 const MAX_WINDOW_MS = 10_000;
@@ -13,6 +13,11 @@ const CLOCK_MARGIN = 1.01;
 const REVOKE_TIMEOUT_MS = 1_000;
 
 const scheduled = new WeakMap<Store, Set<LeaseId>>();
+
+/** Whether a lease needs no renewal for a window that has opened by `now`. */
+export function outlastsWindow({ sentAt, ttlSeconds }: LeaseGrant, now: number, windowMs: number): boolean {
+  return (now - sentAt + windowMs) * CLOCK_MARGIN <= ttlSeconds * 1_000;
+}
 
 /**
  * Revokes a window's lease `windowMs` from now, unless that is already scheduled. Call it only after a response has

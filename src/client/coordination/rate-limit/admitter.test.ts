@@ -157,6 +157,30 @@ test("a window stays open if its first call times out just as the response arriv
   assert.equal(await world.runUntil(b.limiter.tryAcquire()), false);
 });
 
+test("a new window's lease is renewed only if it would otherwise end before the window", async () => {
+  for (const [windowMs, latencyMs, expected] of [
+    [1_000, 0.5, 0],
+    [1_000, 300, 1],
+    [2_000, 0.5, 1],
+  ] as const) {
+    const world = new Limiters();
+    const [a, b] = world.three({ limit: 1, windowMs });
+    const [grant, renew] = [a.store.grantLease.bind(a.store), a.store.keepLeaseAlive.bind(a.store)];
+    let renewals = 0;
+    a.store.grantLease = (ttlSeconds, ...rest) => grant(Math.max(2, ttlSeconds), ...rest);
+    a.store.keepLeaseAlive = (...args) => {
+      renewals++;
+      return renew(...args);
+    };
+    a.store.faults.latencyMs = () => latencyMs;
+    assert.equal(await world.runUntil(a.limiter.tryAcquire()), true);
+    assert.equal(renewals, expected);
+    a.process.pause();
+    await world.advance(windowMs - 10);
+    assert.equal(await world.runUntil(b.limiter.tryAcquire()), false);
+  }
+});
+
 test("the limiters of many users share requests, but each window has its own lease", async () => {
   const world = new Limiters();
   const [a] = world.three(HOUR);
