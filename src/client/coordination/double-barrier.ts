@@ -15,27 +15,31 @@
  * treated as having left. A round may have more than `parties` participants, because it includes any that arrive just
  * before it starts. The round does not wait for the larger `parties` of such a late arrival.
  *
+ * Cost: in a large barrier, only the first arrival and those that find it nearly full watch all participants, and start the
+ * round. A full barrier always has some of those, because its newest participants found all the earlier ones.
+ *
  * Source: the ZooKeeper and etcd recipes of that name.
  */
 
 import { checkOptions, required, type Spec } from "../../shared/arguments/check.ts";
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
-import type { ByteString, KeyValue, TxnRequest } from "../../shared/wire/kv.ts";
+import { type ByteString, type KeyValue, SortOrder, type TxnRequest } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost } from "../connection/no-space.ts";
 import type { CallOptions } from "../connection/store.ts";
 import { isRetryable, OperationContext, tryOnceIfZeroTimeout } from "../context/operation-context.ts";
 import { listAndWatch } from "../kv/list-and-watch.ts";
+import { readNamed } from "../kv/multi-read.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
-import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp } from "../kv/requests.ts";
+import { deleteOp, getOp, isAbsent, isCreatedAt, prefixRange, putOp, rangeAt } from "../kv/requests.ts";
 import { clientClosed } from "../session/errors.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { evicted } from "./errors.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { IN_SESSION, JOIN } from "./option-rules.ts";
 import { monitorOwnHolds } from "./own-holds.ts";
-import { WaitQueue } from "./wait-queue.ts";
+import { countIfAllOp, countIn, type JoinedWaiter, WaitQueue } from "./wait-queue.ts";
 import { withSession } from "./with-session.ts";
 
 /** Options for `DoubleBarrier`. */
@@ -47,6 +51,11 @@ export interface DoubleBarrierOptions {
 }
 
 const DOUBLE_BARRIER: Spec<DoubleBarrierOptions> = { ...IN_SESSION, parties: required(is.integer(1)) };
+
+/** This many of the last arrivals can start the round, so that one that is paused or dead does not delay it. */
+const STARTERS = 8;
+/** In a barrier of up to this size, watching all participants costs less than the requests that avoid it. */
+const MAX_WATCHED = 32;
 
 /** Participation in one round of a double barrier. */
 export class Participation extends Hold {
@@ -130,10 +139,12 @@ export class DoubleBarrier {
   }
 
   /** Creates a participant key. If a round is in progress, first waits for it to end. */
-  async #joinNextRound(session: Session, ctx: OperationContext): Promise<WaiterKey> {
+  async #joinNextRound(session: Session, ctx: OperationContext): Promise<JoinedWaiter> {
     const { prefix } = this.#waitQueue;
+    const value = `${this.parties}`;
+    const reads = this.parties > MAX_WATCHED ? [countIfAllOp(prefix, "=", value)] : [];
     for (;;) {
-      const options = { prefix, value: `${this.parties}`, compare: [isAbsent(this.#readyKey)] };
+      const options = { prefix, value, reads, compare: [isAbsent(this.#readyKey)] };
       const waiter = await this.#waitQueue.tryJoin(session, ctx, options);
       if (waiter !== null) return waiter;
       await this.#waitForRoundEnd(ctx);
@@ -143,7 +154,9 @@ export class DoubleBarrier {
   /**
    * Waits until the participant's round starts. Returns the revision at which it started, which identifies the round.
    */
-  async #waitForRoundStart(waiter: WaiterKey, ctx: OperationContext): Promise<number> {
+  async #waitForRoundStart(waiter: JoinedWaiter, ctx: OperationContext): Promise<number> {
+    const earlier = countIn(waiter.view);
+    if (earlier !== null && earlier < this.parties - STARTERS) return await this.#waitForReadyKey(waiter, ctx);
     let isFirstView = true;
     for await (const { kvs } of this.#watchKeys(ctx)) {
       if (kvs.get(waiter.key)?.createRevision !== waiter.revision) break;
@@ -163,6 +176,18 @@ export class DoubleBarrier {
     ctx.throwIfDone();
     await this.#waitQueue.readAsWaiter(waiter, [], ctx);
     throw evicted(this.#waitQueue.description);
+  }
+
+  /** Waits until another participant starts the round. */
+  #waitForReadyKey(waiter: WaiterKey, ctx: OperationContext): Promise<number> {
+    const queue = this.#waitQueue;
+    let { revision } = waiter;
+    return queue.repeat(ctx, async () => {
+      await queue.waitForChange([this.#readyKey, waiter.key], revision, ctx);
+      const view = await queue.readAsWaiter(waiter, [getOp(this.#readyKey)], ctx);
+      revision = view.revision;
+      return rangeAt(view.responses, 0).kvs[0]?.createRevision ?? null;
+    });
   }
 
   /** Returns the largest `parties` of the participants, and warns if they disagree. Those of 0.1 store none. */
@@ -188,6 +213,10 @@ export class DoubleBarrier {
    * key.
    */
   async #waitForRoundEnd(ctx: OperationContext, round?: number): Promise<void> {
+    if (this.parties > MAX_WATCHED) {
+      round = await this.#waitUntilEmpty(ctx, round);
+      if (round === 0) return;
+    }
     for await (const { kvs } of this.#watchKeys(ctx)) {
       const ready = kvs.get(this.#readyKey);
       round ??= ready?.createRevision;
@@ -205,6 +234,24 @@ export class DoubleBarrier {
     }
     ctx.throwIfDone();
     throw clientClosed();
+  }
+
+  /** Watches one participant at a time, until none is left. Returns the round, or 0 if it has ended. */
+  #waitUntilEmpty(ctx: OperationContext, round?: number): Promise<number> {
+    const { key, rangeEnd } = prefixRange(this.#waitQueue.prefix);
+    let reads = 0;
+    return this.#waitQueue.repeat(ctx, async () => {
+      // If they leave in the order of their keys, or in the opposite one, the last is at one of the ends.
+      const sortOrder = reads++ % 2 === 0 ? SortOrder.descend : SortOrder.ascend;
+      const wanted = { ready: getOp(this.#readyKey), one: getOp(key, { rangeEnd, sortOrder, limit: 1, maxCount: 1 }) };
+      const found = await readNamed(this.#source.store, wanted, ctx);
+      const [[ready], [participant]] = [found.ready.kvs, found.one.kvs];
+      round ??= ready?.createRevision;
+      if (ready === undefined || ready.createRevision !== round) return 0;
+      if (participant === undefined) return round;
+      await this.#waitQueue.waitForChange([this.#readyKey, participant.key], found.revision, ctx);
+      return null;
+    });
   }
 
   #watchKeys(ctx: OperationContext): ReturnType<typeof listAndWatch> {

@@ -20,6 +20,9 @@
  * Failure modes: the same as for a mutex. After a leader has yielded, the reason of its `signal` is `HANDED_OVER`, and
  * it must campaign again to lead again.
  *
+ * Cost: a candidate reads only its neighbours in key order, and watches one that outranks it, or else the leader. If it
+ * finds neither, it reads more. So only a candidate that may be next reads them all.
+ *
  * Source: the goal is that of the bully algorithm (Garcia-Molina 1982), but this implementation uses transactions
  * instead of timeouts.
  */
@@ -28,15 +31,24 @@ import { checkOptions, nested, required, type Spec } from "../../shared/argument
 import * as is from "../../shared/arguments/rules.ts";
 import { outsideTrace } from "../../shared/tracing/context.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
-import type { ByteString, Compare, KeyValue } from "../../shared/wire/kv.ts";
+import { type ByteString, type Compare, type KeyValue, SortOrder } from "../../shared/wire/kv.ts";
 import type { CallOptions, ReadOptions } from "../connection/store.ts";
 import { OperationContext } from "../context/operation-context.ts";
 import { listAndWatch } from "../kv/list-and-watch.ts";
 import { describeNamed, namePrefix } from "../kv/names.ts";
-import { comparison, deleteOp, isAbsent, isCreatedAt, prefixRange, rangeRequest } from "../kv/requests.ts";
+import {
+  comparison,
+  deleteOp,
+  getOp,
+  isAbsent,
+  isCreatedAt,
+  prefixRange,
+  rangeAt,
+  rangeRequest,
+} from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
 import { CANDIDATES_PREFIX, LEADER_KEY, type Leader, observeLeader } from "./election.ts";
-import { evicted, handedOver, mismatch } from "./errors.ts";
+import { handedOver, mismatch } from "./errors.ts";
 import { endOnEviction } from "./eviction.ts";
 import { Hold, type WaiterKey } from "./hold.ts";
 import { type KeepLeadingOptions, keepLeading, type LeaderWork } from "./keep-leading.ts";
@@ -73,6 +85,9 @@ export interface RankedLeader extends Leader {
 }
 
 const DEFAULT_HAND_OVER_MS = 5_000;
+/** A candidate first reads this many others on each side of its key, and then `WIDENING` times as many. */
+const NEIGHBOURS = 4;
+const WIDENING = 8;
 
 /** Leadership that lasts until a higher-ranked candidate takes over. */
 export class RankedLeadership extends Hold {
@@ -99,9 +114,9 @@ export class RankedLeadership extends Hold {
   async #watchForChallengers(candidates: ByteString, handOverMs: number): Promise<void> {
     const { store } = this.session;
     const options = { signal: this.signal, background: true };
-    for await (const { kvs } of listAndWatch(store, prefixRange(candidates), options)) {
-      const highest = highestRanked(kvs.values());
-      if (highest === null || highest.number <= this.number) continue;
+    for await (const { events } of listAndWatch(store, prefixRange(candidates), options)) {
+      const [highest] = byRank(events.flatMap(({ type, kv }) => (type === "put" ? kv : [])));
+      if (highest === undefined || highest.number <= this.number) continue;
       const reason = handedOver(this.what, highest.number);
       this.#challenged.abort(reason);
       using ctx = new OperationContext(store.clock, { signal: this.signal });
@@ -190,27 +205,41 @@ export class RankedElection {
     );
   }
 
-  async #waitForLeadership(candidate: WaiterKey, leaderValue: ByteString, ctx: OperationContext): Promise<WaiterKey> {
-    const { store } = this.#source;
-    const { prefix } = this.#candidates;
-    for await (const { kvs, revision } of listAndWatch(store, prefixRange(this.#prefix), { signal: ctx.signal })) {
-      if (kvs.get(candidate.key)?.createRevision !== candidate.revision) break;
-      if (kvs.has(this.#leaderKey)) {
-        ctx.beforeBlocking();
-        continue;
-      }
-      const candidates = [...kvs.values()].filter(({ key }) => key.startsWith(prefix));
-      if (highestRanked(candidates)?.kv.key !== candidate.key) {
-        ctx.beforeBlocking();
-        continue;
-      }
-      const waiter = await this.#tryClaimLeadership(candidate, leaderValue, revision, ctx);
-      if (waiter !== null) return waiter;
-    }
-    ctx.throwIfDone();
-    // The candidate key appears to be deleted. Check it again, to distinguish an expired session from an eviction.
-    await this.#candidates.readAsWaiter(candidate, [], ctx);
-    throw evicted(this.#description);
+  #waitForLeadership(candidate: WaiterKey, leaderValue: ByteString, ctx: OperationContext): Promise<WaiterKey> {
+    let limit = NEIGHBOURS;
+    return this.#candidates.repeat(ctx, async () => {
+      const { blocker, hasSeenAll, revision } = await this.#findBlocker(candidate, limit, ctx);
+      if (blocker !== null) {
+        limit = NEIGHBOURS;
+        await this.#candidates.waitForChange([blocker, candidate.key], revision, ctx);
+      } else if (hasSeenAll) return await this.#tryClaimLeadership(candidate, leaderValue, revision, ctx);
+      else limit *= WIDENING;
+      return null;
+    });
+  }
+
+  /**
+   * Reads `limit` candidates on each side of this one. Returns a key that must change before it can lead, if there is one.
+   * @throws QuorateError `EVICTED` or `SESSION_LOST` if the candidate's key is gone
+   */
+  async #findBlocker(
+    candidate: WaiterKey,
+    limit: number,
+    ctx: OperationContext,
+  ): Promise<{ readonly blocker: ByteString | null; readonly hasSeenAll: boolean; readonly revision: number }> {
+    const { key, rangeEnd } = prefixRange(this.#candidates.prefix);
+    const reads = [
+      getOp(key, { rangeEnd: candidate.key, limit, sortOrder: SortOrder.descend, maxCount: 1 }),
+      getOp(candidate.key, { rangeEnd, limit: limit + 1, maxCount: 1 }),
+      getOp(this.#leaderKey, { keysOnly: true }),
+    ];
+    const { responses, revision } = await this.#candidates.readAsWaiter(candidate, reads, ctx);
+    const [before, after, leader] = [rangeAt(responses, 0), rangeAt(responses, 1), rangeAt(responses, 2)];
+    const ranked = byRank([...before.kvs, ...after.kvs]).map(({ kv }) => kv.key);
+    const position = ranked.indexOf(candidate.key);
+    // A candidate whose rank was overwritten with something else cannot lead.
+    const blocker = position < 0 ? candidate.key : (ranked[position - 1] ?? leader.kvs[0]?.key ?? null);
+    return { blocker, hasSeenAll: !before.more && !after.more, revision };
   }
 
   /**
@@ -235,21 +264,16 @@ export class RankedElection {
       failure: [],
     };
     const settled = await session.writes.take(request, { key: this.#leaderKey, value: leaderValue }, ctx);
-    // If a comparison failed, the caller's watch will soon deliver the change that caused it.
     return settled.applied ? { session, key: this.#leaderKey, revision: settled.revision } : null;
   }
 }
 
-/**
- * Returns the earliest candidate with the highest rank, or null if there is none. Ignores keys whose value is not an
- * integer.
- */
-function highestRanked(candidates: Iterable<KeyValue>): { readonly kv: KeyValue; readonly number: number } | null {
-  const ranked = [...candidates]
+/** Sorts candidates by descending rank, and then by arrival. Leaves out keys whose value is not an integer. */
+function byRank(candidates: readonly KeyValue[]): readonly { readonly kv: KeyValue; readonly number: number }[] {
+  return candidates
     .map((kv) => ({ kv, number: kv.value === "" ? Number.NaN : Number(kv.value) }))
     .filter(({ number }) => Number.isSafeInteger(number))
     .sort((a, b) => b.number - a.number || a.kv.createRevision - b.kv.createRevision);
-  return ranked[0] ?? null;
 }
 
 function parseLeaderValue(leaderKv: KeyValue): { readonly number: number; readonly value: string } {

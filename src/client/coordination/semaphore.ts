@@ -25,7 +25,14 @@ import { checkOptions, required, type Spec } from "../../shared/arguments/check.
 import * as is from "../../shared/arguments/rules.ts";
 import { logOf } from "../../shared/arguments/warning.ts";
 import { byteStringOfText, textOf } from "../../shared/wire/byte-string.ts";
-import { type ByteString, type RequestOp, SortOrder, SortTarget } from "../../shared/wire/kv.ts";
+import {
+  type ByteString,
+  type KeyValue,
+  type RangeResult,
+  type RequestOp,
+  SortOrder,
+  SortTarget,
+} from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
 import { isResponseLost, noSpaceOf } from "../connection/no-space.ts";
 import { processIdentity, processLabel } from "../connection/process-identity.ts";
@@ -34,6 +41,7 @@ import { hasCode, isRetryable, type OperationContext } from "../context/operatio
 import { describeNamed, namePrefix } from "../kv/names.ts";
 import { comparison, getOp, isAbsent, prefixRange, putOp, rangeAt, rangeRequest } from "../kv/requests.ts";
 import type { Session, SessionSource } from "../session/session.ts";
+import { SharedState } from "../session/shared-state.ts";
 import { type TimedLock, timeLockWait } from "../telemetry/lock-wait.ts";
 import { mismatch } from "./errors.ts";
 import type { HoldOptions } from "./held-lock.ts";
@@ -41,9 +49,12 @@ import { Hold, type WaiterKey, whileHeld } from "./hold.ts";
 import { startAcquisition } from "./hold-state.ts";
 import { HOLD, sessionSourceOf, WITH_TTL } from "./option-rules.ts";
 import { monitorOwnHolds, withPermits } from "./own-holds.ts";
+import { PermitQueue } from "./permit-queue.ts";
 import {
   type Contender,
   contender,
+  countIfAllOp,
+  countIn,
   type JoinedWaiter,
   predecessorsOp,
   type QueueView,
@@ -65,6 +76,13 @@ export interface SemaphoreOptions {
 }
 
 const SEMAPHORE: Spec<SemaphoreOptions> = { ...WITH_TTL, permits: required(is.integer(1)), label: is.remark };
+
+/** A request that depends on more keys than this avoids reading them. */
+const MAX_READ_KEYS = 16;
+/** The values `1` and `1 <label>` sort before this one, and those of all larger requests after it. */
+const AFTER_ONE_PERMIT = "1!";
+
+const permitQueues = new SharedState<PermitQueue>();
 
 /** Options for acquiring permits. */
 export interface AcquireOptions extends HoldOptions {
@@ -189,7 +207,7 @@ export class Semaphore {
       prefix: this.#waiterPrefix,
       value: byteStringOfText(this.#label === "" ? `${permits}` : `${permits} ${this.#label}`),
       compare: [comparison(this.#limitKey, { value: `${this.permits}` })],
-      reads: [this.#predecessorsOp(permits)],
+      reads: [this.#joinOp(permits)],
     };
     for (;;) {
       const joined = await this.#queue.tryJoin(session, ctx, joinOptions);
@@ -232,36 +250,67 @@ export class Semaphore {
   }
 
   async #waitForPermits(waiter: JoinedWaiter, wanted: number, ctx: OperationContext): Promise<WaiterKey> {
-    const backoff = new Backoff(this.#store.random);
-    let { view } = waiter;
-    for (;;) {
-      try {
-        view ??= await this.#queue.readAsWaiter(waiter, [this.#predecessorsOp(wanted, waiter.revision)], ctx);
-        const ahead = this.#permitsAhead(view);
-        let taken = sum(ahead);
-        if (taken + wanted <= this.permits) return waiter;
-        const isEnough = (key: ByteString): boolean => {
-          taken -= ahead.get(key) ?? 0;
-          ahead.delete(key);
-          return taken + wanted <= this.permits;
-        };
-        await this.#queue.watchDeletions(rangeAround([...ahead.keys()]), view.revision, isEnough, ctx);
-        backoff.reset();
-      } catch (error) {
-        ctx.throwIfDone();
-        if (!isRetryable(error)) throw error;
-        await ctx.sleep(backoff.next());
-      }
-      view = null;
+    const { view, session } = waiter;
+    if (view !== null && this.#fits(view, wanted)) return waiter;
+    if (view === null || !this.#needsManyKeys(wanted)) return await this.#waitByReading(waiter, view, wanted, ctx);
+    const permitsOf = (kv: KeyValue): number => this.#parse(kv.key, kv.value).permits;
+    const create = (): PermitQueue => new PermitQueue(this.#queue, this.permits, permitsOf);
+    const shared = permitQueues.get(session, this.#waiterPrefix, create);
+    shared.waiting += 1;
+    try {
+      const fits = await shared.waitForTurn(waiter, rangeIn(view).count, ctx);
+      if (!fits) return await this.#waitByReading(waiter, null, wanted, ctx);
+      await this.#queue.repeat(ctx, () => this.#queue.readAsWaiter(waiter, [], ctx));
+      return waiter;
+    } finally {
+      shared.waiting -= 1;
     }
   }
 
+  #waitByReading(
+    waiter: WaiterKey,
+    firstView: QueueView | null,
+    wanted: number,
+    ctx: OperationContext,
+  ): Promise<WaiterKey> {
+    return this.#queue.repeat(ctx, async () => {
+      const view = firstView ?? (await this.#readPredecessors(waiter, wanted, ctx));
+      firstView = null;
+      const ahead = this.#permitsAhead(view);
+      let taken = sum(ahead);
+      if (taken + wanted <= this.permits) return waiter;
+      const isEnough = (key: ByteString): boolean => {
+        taken -= ahead.get(key) ?? 0;
+        ahead.delete(key);
+        return taken + wanted <= this.permits;
+      };
+      await this.#queue.watchDeletions(rangeAround([...ahead.keys()]), view.revision, isEnough, ctx);
+      return null;
+    });
+  }
+
   async #grantOrLeave(waiter: JoinedWaiter, wanted: number, ctx: OperationContext): Promise<WaiterKey | null> {
-    const view =
-      waiter.view ?? (await this.#queue.readAsWaiter(waiter, [this.#predecessorsOp(wanted, waiter.revision)], ctx));
-    if (sum(this.#permitsAhead(view)) + wanted <= this.permits) return waiter;
+    if (this.#fits(waiter.view ?? (await this.#readPredecessors(waiter, wanted, ctx)), wanted)) return waiter;
     this.#queue.leave(waiter);
     return null;
+  }
+
+  #fits(view: QueueView, wanted: number): boolean {
+    return (countIn(view) ?? sum(this.#permitsAhead(view))) + wanted <= this.permits;
+  }
+
+  #needsManyKeys(wanted: number): boolean {
+    return this.permits - wanted + 1 > MAX_READ_KEYS;
+  }
+
+  /** Builds the read of a join. If each key in the queue has one permit, their number is enough. */
+  #joinOp(wanted: number): RequestOp {
+    const read = this.#predecessorsOp(wanted);
+    return this.#needsManyKeys(wanted) ? countIfAllOp(this.#queue.prefix, "<", AFTER_ONE_PERMIT, [read]) : read;
+  }
+
+  #readPredecessors(waiter: WaiterKey, wanted: number, ctx: OperationContext): Promise<QueueView> {
+    return this.#queue.readAsWaiter(waiter, [this.#predecessorsOp(wanted, waiter.revision)], ctx);
   }
 
   /**
@@ -275,7 +324,7 @@ export class Semaphore {
 
   /** Returns the number of permits that each key in `view` holds or is waiting for. */
   #permitsAhead(view: QueueView): Map<ByteString, number> {
-    return new Map(rangeAt(view.responses, 0).kvs.map((kv) => [kv.key, this.#parse(kv.key, kv.value).permits]));
+    return new Map(rangeIn(view).kvs.map((kv) => [kv.key, this.#parse(kv.key, kv.value).permits]));
   }
 
   #parse(key: ByteString, value: ByteString): { readonly permits: number; readonly label: string } {
@@ -308,6 +357,12 @@ function countLimitKey(session: Session, description: string): void {
 function rangeAround(keys: readonly ByteString[]): { readonly key: ByteString; readonly rangeEnd: ByteString } {
   const sorted = keys.toSorted();
   return { key: sorted[0] ?? "", rangeEnd: `${sorted.at(-1)}\0` };
+}
+
+/** Returns the result of the view's first read, which may be nested. */
+function rangeIn({ responses }: QueueView): RangeResult {
+  const [first] = responses;
+  return rangeAt(first?.type === "txn" ? first.result.responses : responses, 0);
 }
 
 function sum(permits: ReadonlyMap<ByteString, number>): number {

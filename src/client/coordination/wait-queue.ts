@@ -30,9 +30,18 @@ import {
   SortTarget,
 } from "../../shared/wire/kv.ts";
 import { Backoff } from "../connection/backoff.ts";
-import type { ReadOptions, Store } from "../connection/store.ts";
+import type { ReadOptions, Store, WatchRequest } from "../connection/store.ts";
 import { hasCode, isRetryable, type OperationContext } from "../context/operation-context.ts";
-import { getOp, isAbsent, isCreatedAt, prefixRange, rangeAt, rangeRequest } from "../kv/requests.ts";
+import {
+  comparison,
+  getOp,
+  isAbsent,
+  isCreatedAt,
+  prefixRange,
+  type Relation,
+  rangeAt,
+  rangeRequest,
+} from "../kv/requests.ts";
 import type { Session } from "../session/session.ts";
 import { evicted } from "./errors.ts";
 import type { WaiterKey } from "./hold.ts";
@@ -219,24 +228,54 @@ export class WaitQueue {
     isEnough: (key: ByteString) => boolean,
     ctx: OperationContext,
   ): Promise<void> {
+    const mayEndAtDeletion = range.rangeEnd === "";
+    await this.#watch([{ ...range, without: ["put"], mayEndAtDeletion }], revision, isEnough, ctx);
+  }
+
+  /** Like `waitForDeletion`, but for any change of one of `keys`. */
+  async waitForChange(keys: readonly ByteString[], revision: number, ctx: OperationContext): Promise<void> {
+    const ranges = keys.map((key) => ({ key, rangeEnd: "", without: [] }));
+    await this.#watch(ranges, revision, () => true, ctx);
+  }
+
+  async #watch(
+    ranges: readonly Pick<WatchRequest, "key" | "rangeEnd" | "without" | "mayEndAtDeletion">[],
+    revision: number,
+    isEnough: (key: ByteString) => boolean,
+    ctx: OperationContext,
+  ): Promise<void> {
     ctx.beforeBlocking();
     const watching = new AbortController();
-    const mayEndAtDeletion = range.rangeEnd === "";
-    const watch = this.store.watch(
-      { ...range, startRevision: revision + 1, prevKv: false, without: ["put"], progress: false, mayEndAtDeletion },
-      { signal: watching.signal },
-    );
-    const consumeEvents = async (): Promise<void> => {
+    const consumeEvents = async (range: (typeof ranges)[number]): Promise<void> => {
+      const request = { ...range, startRevision: revision + 1, prevKv: false, progress: false };
       try {
-        for await (const batch of watch) if (batch.events.some(({ kv }) => isEnough(kv.key))) return;
+        for await (const batch of this.store.watch(request, { signal: watching.signal })) {
+          if (batch.events.some(({ kv }) => isEnough(kv.key))) return;
+        }
       } catch (error) {
         if (!hasCode(error, "COMPACTED")) throw error;
       }
     };
     try {
-      await ctx.race(consumeEvents());
+      await ctx.race(Promise.race(ranges.map(consumeEvents)));
     } finally {
       watching.abort();
+    }
+  }
+
+  /** Repeats `attempt` until it returns a value other than null, and backs off after a retryable error. */
+  async repeat<T>(ctx: OperationContext, attempt: () => Promise<T | null>): Promise<T> {
+    const backoff = new Backoff(this.store.random);
+    for (;;) {
+      try {
+        const result = await attempt();
+        if (result !== null) return result;
+        backoff.reset();
+      } catch (error) {
+        ctx.throwIfDone();
+        if (!isRetryable(error)) throw error;
+        await ctx.sleep(backoff.next());
+      }
     }
   }
 
@@ -264,6 +303,30 @@ export function predecessorsOp(prefix: ByteString, before?: number, limit = 1): 
     sortTarget: SortTarget.create,
     ...(before === undefined ? {} : { maxCreateRevision: before - 1 }),
   });
+}
+
+/**
+ * Builds a count of the keys under `prefix`, if there are any and the values of all stand in `relation` to `value`. See
+ * `countIn`.
+ */
+export function countIfAllOp(
+  prefix: ByteString,
+  relation: Relation,
+  value: ByteString,
+  otherwise: readonly RequestOp[] = [],
+): RequestOp {
+  const { key, rangeEnd } = prefixRange(prefix);
+  const compare = [comparison(key, { value }, relation, rangeEnd)];
+  return {
+    type: "txn",
+    request: { compare, success: [getOp(key, { rangeEnd, countOnly: true })], failure: otherwise },
+  };
+}
+
+/** Returns the result of a `countIfAllOp` that was the view's first read, or null if nothing was counted. */
+export function countIn(view: QueueView | null): number | null {
+  const response = view?.responses[0];
+  return response?.type === "txn" && response.result.succeeded ? rangeAt(response.result.responses, 0).count : null;
 }
 
 /**

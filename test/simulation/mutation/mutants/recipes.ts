@@ -230,8 +230,8 @@ export const recipes: readonly Mutant[] = [
     patches: [
       {
         file: "src/client/coordination/semaphore.ts",
-        text: "        if (taken + wanted <= this.permits) return waiter;",
-        replacement: "        if (taken < this.permits) return waiter;",
+        text: "      if (taken + wanted <= this.permits) return waiter;",
+        replacement: "      if (taken < this.permits) return waiter;",
       },
     ],
   },
