@@ -132,6 +132,28 @@ test("a semaphore's count does not take 10 permits, or a label, for anything els
   await assert.rejects(world.runUntil(semaphore.acquire({ timeoutMs: 0 })), { code: "TIMEOUT" });
 });
 
+test("a semaphore keeps its limit if a watch loses the event of another client's join", async () => {
+  const world = new World();
+  const { store, source } = world.clients[1];
+  const other = new Semaphore(world.clients[2].source, "s", { permits: 20, label: "unseen" });
+  const semaphore = new Semaphore(source, "s", { permits: 20 });
+  const watch = store.watch.bind(store);
+  store.watch = async function* (request, options) {
+    for await (const batch of watch(request, options)) if (batch.events[0]?.kv.value !== "1 unseen") yield batch;
+  };
+  const calls = times(23, (at) => () => (at === 21 ? other : semaphore).acquire());
+  const started = await world.inTurn("semaphore/s//line/", calls);
+  await world.runUntil(Promise.all([0, 1].map((at) => started[at].outcome.value.release())));
+  await world.advance(100);
+  assert.deepEqual(
+    started.slice(20).map(({ outcome }) => outcome.pending),
+    [false, false, true],
+  );
+  await world.runUntil(started[2].outcome.value.release());
+  await world.advance(100);
+  assert.ok(started[22].outcome.value);
+});
+
 test("an evicted waiter of a semaphore gets no permit, and the next one does", async () => {
   const world = new World();
   const semaphore = new Semaphore(world.clients[1].source, "s", { permits: 20 });

@@ -2,8 +2,11 @@
  * A session's copy of the queue of a semaphore with many permits. Its waiters share one watch, where each would otherwise
  * read as many keys as there are permits, whenever one of those keys is deleted.
  *
- * The copy is the queue's true content at some revision, and the keys ahead of a waiter can only disappear. So a request
- * that fits in the copy still fits. The waiter must still confirm that its own key exists.
+ * The keys ahead of a waiter can only disappear, so a request that fits in the copy still fits. The waiter must still
+ * confirm that its own key exists.
+ *
+ * Some releases of etcd lose events. A waiter therefore uses the copy only if each key ahead of it has one permit, and
+ * the copy had as many keys as its join has counted. A lost event then cannot make it see too many free permits.
  */
 
 import { outsideTrace } from "../../shared/tracing/context.ts";
@@ -15,6 +18,11 @@ import type { WaiterKey } from "./hold.ts";
 import type { WaitQueue } from "./wait-queue.ts";
 
 type PermitsOf = (kv: KeyValue) => number;
+
+interface Waiter extends WaiterKey {
+  /** The number of keys that its join has counted. */
+  readonly keysAhead: number;
+}
 
 export class PermitQueue {
   /** The number of the session's calls that wait, with or without the copy. */
@@ -34,8 +42,8 @@ export class PermitQueue {
    * Returns true when the waiter's request fits. Returns false if the waiter must read the queue itself: after any
    * failure, or if the session has so few of the queue's keys that a watch of all of them would cost more.
    */
-  async waitForTurn(waiter: WaiterKey, keysAhead: number, ctx: OperationContext): Promise<boolean> {
-    if (keysAhead > 2 * this.waiting * this.#limit) return false;
+  async waitForTurn(waiter: Waiter, ctx: OperationContext): Promise<boolean> {
+    if (waiter.keysAhead > 2 * this.waiting * this.#limit) return false;
     ctx.beforeBlocking();
     if (this.#copy === null || this.#copy.hasStopped)
       this.#copy = new QueueCopy(this.#queue, this.#limit, this.#permitsOf);
@@ -57,9 +65,11 @@ class QueueCopy {
   readonly #holders = new Map<ByteString, number>();
   /** The permits of the other keys, in queue order. */
   readonly #behind = new Map<ByteString, number>();
+  /** For each key that came after the first listing, the number of keys that the copy had then. */
+  readonly #keysAhead = new Map<ByteString, number>();
   readonly #waiters = new Map<ByteString, (fits: boolean) => void>();
   /** The waiters that have joined after `#revision`. */
-  readonly #unseen = new Set<WaiterKey>();
+  readonly #unseen = new Set<Waiter>();
   #taken = 0;
   #revision = 0;
 
@@ -75,7 +85,7 @@ class QueueCopy {
     return this.#watching.signal.aborted;
   }
 
-  add(waiter: WaiterKey): Promise<boolean> {
+  add(waiter: Waiter): Promise<boolean> {
     const { promise, resolve } = Promise.withResolvers<boolean>();
     this.#waiters.set(waiter.key, resolve);
     this.#unseen.add(waiter);
@@ -83,7 +93,7 @@ class QueueCopy {
     return promise;
   }
 
-  remove(waiter: WaiterKey): void {
+  remove(waiter: Waiter): void {
     this.#waiters.delete(waiter.key);
     this.#unseen.delete(waiter);
     if (this.#waiters.size === 0) this.#stop();
@@ -104,8 +114,8 @@ class QueueCopy {
         if (!this.#apply(event)) return;
       }
       this.#revision = revision;
-      this.#admit();
       for (const waiter of this.#unseen) this.#lookUp(waiter);
+      this.#admit();
     }
   }
 
@@ -114,11 +124,13 @@ class QueueCopy {
     const { key } = kv;
     if (type === "put") {
       if (this.#holders.has(key) || this.#behind.has(key) || kv.createRevision <= this.#revision) return false;
+      if (this.#revision > 0) this.#keysAhead.set(key, this.#holders.size + this.#behind.size);
       this.#behind.set(key, this.#permitsOf(kv));
     } else {
       this.#taken -= this.#holders.get(key) ?? 0;
       this.#holders.delete(key);
       this.#behind.delete(key);
+      this.#keysAhead.delete(key);
       this.#waiters.get(key)?.(false);
     }
     return true;
@@ -134,9 +146,10 @@ class QueueCopy {
     }
   }
 
-  #lookUp(waiter: WaiterKey): void {
+  #lookUp(waiter: Waiter): void {
     if (waiter.revision > this.#revision) return;
     this.#unseen.delete(waiter);
-    if (!this.#behind.has(waiter.key)) this.#waiters.get(waiter.key)?.(this.#holders.has(waiter.key));
+    if ((this.#keysAhead.get(waiter.key) ?? waiter.keysAhead) !== waiter.keysAhead) this.#stop();
+    else if (!this.#behind.has(waiter.key)) this.#waiters.get(waiter.key)?.(this.#holders.has(waiter.key));
   }
 }

@@ -252,13 +252,14 @@ export class Semaphore {
   async #waitForPermits(waiter: JoinedWaiter, wanted: number, ctx: OperationContext): Promise<WaiterKey> {
     const { view, session } = waiter;
     if (view !== null && this.#fits(view, wanted)) return waiter;
-    if (view === null || !this.#needsManyKeys(wanted)) return await this.#waitByReading(waiter, view, wanted, ctx);
+    const keysAhead = countIn(view);
+    if (keysAhead === null) return await this.#waitByReading(waiter, view, wanted, ctx);
     const permitsOf = (kv: KeyValue): number => this.#parse(kv.key, kv.value).permits;
     const create = (): PermitQueue => new PermitQueue(this.#queue, this.permits, permitsOf);
     const shared = permitQueues.get(session, this.#waiterPrefix, create);
     shared.waiting += 1;
     try {
-      const fits = await shared.waitForTurn(waiter, rangeIn(view).count, ctx);
+      const fits = await shared.waitForTurn({ ...waiter, keysAhead }, ctx);
       if (!fits) return await this.#waitByReading(waiter, null, wanted, ctx);
       await this.#queue.repeat(ctx, () => this.#queue.readAsWaiter(waiter, [], ctx));
       return waiter;
@@ -299,14 +300,11 @@ export class Semaphore {
     return (countIn(view) ?? sum(this.#permitsAhead(view))) + wanted <= this.permits;
   }
 
-  #needsManyKeys(wanted: number): boolean {
-    return this.permits - wanted + 1 > MAX_READ_KEYS;
-  }
-
   /** Builds the read of a join. If each key in the queue has one permit, their number is enough. */
   #joinOp(wanted: number): RequestOp {
     const read = this.#predecessorsOp(wanted);
-    return this.#needsManyKeys(wanted) ? countIfAllOp(this.#queue.prefix, "<", AFTER_ONE_PERMIT, [read]) : read;
+    if (this.permits - wanted < MAX_READ_KEYS) return read;
+    return countIfAllOp(this.#queue.prefix, "<", AFTER_ONE_PERMIT, [read]);
   }
 
   #readPredecessors(waiter: WaiterKey, wanted: number, ctx: OperationContext): Promise<QueueView> {
