@@ -1,7 +1,7 @@
 /** The requests and bytes that one participant costs, among 10 and among 1,000, in virtual time. */
 import assert from "node:assert/strict";
 import { type TestContext, test } from "node:test";
-import { DoubleBarrier } from "../../src/client/coordination/double-barrier.ts";
+import { DoubleBarrier, type Participation } from "../../src/client/coordination/double-barrier.ts";
 import { RankedElection } from "../../src/client/coordination/ranked-election.ts";
 import { Semaphore } from "../../src/client/coordination/semaphore.ts";
 import { Participants } from "../../src/client/coordination/testing/participants.ts";
@@ -92,7 +92,8 @@ for (const [order, rankOf] of Object.entries({
 for (const gapMs of [0, 5]) {
   test(`entering and leaving a double barrier, ${gapMs} ms apart`, (t) =>
     assertFlat(t, 5, async (fleet, size) => {
-      const [entries, exits] = [[], []];
+      const entries: Promise<Participation>[] = [];
+      const exits: Promise<void>[] = [];
       for (const { source } of await fleet.clients(size)) {
         entries.push(new DoubleBarrier(source, "b", { parties: size }).enter());
         if (gapMs > 0) await fleet.advance(gapMs);

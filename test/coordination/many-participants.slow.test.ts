@@ -192,11 +192,11 @@ test("a round starts although its first and last arrivals are paused, and an evi
   await world.inTurn("double-barrier/b//", [enter(1)]);
   assert.deepEqual([started[5].outcome.code, started[6].outcome.pending], ["EVICTED", true]);
   world.clients[2].process.pause();
-  void new Outcome(enter(3)());
+  const last = new Outcome(enter(3)());
   while (world.keys("double-barrier/b//in/").length < 40) await world.advance(0.1);
   world.clients[3].process.pause();
   await world.advance(100);
-  assert.ok(started[6].outcome.value);
+  assert.ok(last.pending && started[6].outcome.value);
 });
 
 test("a round starts when the participant with a larger number of parties has left, and ends when the last one dies", async () => {

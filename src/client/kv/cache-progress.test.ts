@@ -4,7 +4,6 @@ import { test } from "node:test";
 import * as methods from "../../shared/wire/methods.ts";
 import { header } from "../connection/remote/testing/store-fixture.ts";
 import { put, receivedRequests, response, watchFixture } from "../connection/remote/testing/watch-fixture.ts";
-import { Outcome } from "../coordination/testing/participants.ts";
 import { Kv } from "./kv.ts";
 
 /** Opens a cache at revision 10. The cluster is then at 20, and its last put in the range was at 5. */
@@ -29,15 +28,16 @@ async function largeCache(version?: string) {
 
 test("refresh() waits for the changes and the progress up to the store's revision, and then needs only a read", async () => {
   const { world, cache, seen, stream } = await largeCache();
-  const refreshed = new Outcome(cache.refresh().then(() => cache.size));
+  const sizes: number[] = [];
+  void cache.refresh().then(() => sizes.push(cache.size));
   while (receivedRequests(stream, "progressRequest").length === 0) await world.advance(0.5);
   stream.send(response(1, 14));
   await world.advance(2);
-  assert.ok(refreshed.pending);
+  assert.deepEqual(sizes, []);
   stream.send(response(1, 15, { events: [{ ...put("c/0", 15), type: "delete" }] }));
   stream.send(response(-1, 20));
   await world.advance(2);
-  assert.deepEqual([refreshed.value, cache.revision], [299, 15]);
+  assert.deepEqual([sizes, cache.revision], [[299], 15]);
   await world.runUntil(cache.refresh());
   assert.deepEqual([seen.scans, receivedRequests(stream, "progressRequest").length], [0, 1]);
 });
