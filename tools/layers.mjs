@@ -105,7 +105,7 @@ export const WORK_FOLDERS = [
 export const TASK_LAYERS = [
   ["format/task", "format/steps", "format"],
   // `legacy` reads the store, and the later layers call it.
-  ["store/options", "store", "store/steps", "former-holders", "legacy"],
+  ["store/options", "store", "store/steps", "family", "former-holders", "legacy"],
   ["admin/messages", "admin/changes", "admin/repair", "admin/listing"],
   ["former-holders/waiting", "submit", "limits", "views", "bulk"],
   ["run/errors", "run/guesses", "run/log", "run", "run/divergence", "run/steps"],

@@ -2,15 +2,11 @@
 
 import type { Store } from "../../../client/connection/store.ts";
 import type { OperationContext } from "../../../client/context/operation-context.ts";
-import { readKeys } from "../../../client/kv/multi-read.ts";
 import { nameOf } from "../../../shared/task-order/rounds.ts";
 import { readLinks } from "../../tasks/admin/repair/task-links.ts";
-import { keysOf } from "../../tasks/format/child-outcome.ts";
-import { decodeItem, PATHS, type Step } from "../../tasks/format/steps/step-format.ts";
-import { cancels, decodeRecord } from "../../tasks/format/task/format.ts";
+import { awaitedCall } from "../../tasks/family/waiting-parent.ts";
 import { memberOf } from "../../tasks/format/task/group-format.ts";
 import type { TaskReference } from "../../tasks/format/task/record.ts";
-import { hasOpenCall } from "../../tasks/store/steps/idle-runs.ts";
 import { mapBatched, nullIfDenied } from "./names.ts";
 
 /** The most children whose calls are read. */
@@ -40,7 +36,7 @@ export async function waitingParents(
     const examined = pairs.slice(0, budget);
     budget -= examined.length;
     const calls = await mapBatched(examined, ({ parent, child }) =>
-      openCall(store, parent, child, ctx).catch(nullIfDenied),
+      awaitedCall(store, parent, child.id, ctx).catch(nullIfDenied),
     );
     isPartial ||= examined.length < pairs.length || calls.includes(null);
     const found = new Map<string, WaitingParent>();
@@ -54,24 +50,4 @@ export async function waitingParents(
     level = [...found.values()];
   }
   return { parents: [...parents.values()], isPartial };
-}
-
-async function openCall(
-  store: Store,
-  parent: TaskReference,
-  child: TaskReference,
-  ctx: OperationContext,
-): Promise<Step | undefined> {
-  const keys = keysOf(parent);
-  const steps = [PATHS.callOf(child.id), PATHS.lostCalls].map((path) => keys.steps(parent.id) + path);
-  const wanted = [keys.record(parent.id), keys.cancellation(parent.id), ...steps];
-  const found = await readKeys(store, wanted, ctx);
-  const [stored, cancellation, call, lostCalls] = wanted.map((key) => found.get(key));
-  if (stored === undefined || call === undefined) return undefined;
-  const [record, step] = [decodeRecord(stored.key, stored.value), decodeItem<Step>(call.key, call.value)];
-  if (record.state !== "open" || cancels(cancellation?.value, record.messageId)) return undefined;
-  if (step.state !== "waiting" || step.child?.id !== child.id) return undefined;
-  if (step.isSpawned === true || lostCalls === undefined) return step;
-  // The marker says nothing of the calls that have followed it.
-  return (await hasOpenCall({ store, keys }, parent.id, ctx)) ? step : undefined;
 }

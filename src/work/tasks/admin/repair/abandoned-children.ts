@@ -1,14 +1,13 @@
 /** Finds the failed children that `retryFailed` leaves alone, because their parents may have replaced or undone their work. */
 
 import { hasCode, type OperationContext } from "../../../../client/context/operation-context.ts";
-import { readKeys } from "../../../../client/kv/multi-read.ts";
 import { logOf } from "../../../../shared/arguments/warning.ts";
 import { batchesOf } from "../../../storage/bulk.ts";
+import { readParent } from "../../family/waiting-parent.ts";
 import type { Wording } from "../../format/advice.ts";
 import { retryRefused } from "../../format/ambiguity.ts";
 import { keysOf } from "../../format/child-outcome.ts";
-import { decodeItem, PATHS, type Step } from "../../format/steps/step-format.ts";
-import { cancels, decodeHistory, decodeRecord } from "../../format/task/format.ts";
+import { decodeHistory } from "../../format/task/format.ts";
 import { memberOf } from "../../format/task/group-format.ts";
 import type { History, TaskReference } from "../../format/task/record.ts";
 import { readHead } from "../../store/steps/groups.ts";
@@ -17,6 +16,8 @@ import type { TaskTypeContext } from "../../store/type-context.ts";
 import { wordingOf } from "../changes/client-wording.ts";
 import { cancelAllWithDescendants } from "./cancel-descendants.ts";
 import type { FailedTask } from "./failed-task.ts";
+
+const REASONS = { missing: "no longer exists", done: "is done", movedOn: "has continued without it" };
 
 /** The skipped children of one call. They are reported together when it ends. */
 export class AbandonedChildren implements Disposable {
@@ -118,33 +119,17 @@ export async function whyAbandoned(
   const subject = `its parent ${parent.id} of type ${JSON.stringify(parent.type)}`;
   const cancelled = `${subject} was cancelled`;
   const unlessSpawned = (state: string): string | null => (isSpawned ? null : `${subject} ${state}`);
-  const keys = keysOf(parent);
-  const root = keys.steps(parent.id);
-  const wanted = [
-    keys.record(parent.id),
-    keys.history("failed", parent.id),
-    keys.cancellation(parent.id),
-    root + PATHS.callOf(id),
-    root + PATHS.outcome(id),
-  ];
   try {
-    const found = await readKeys(typeContext.store, wanted, ctx);
-    const [stored, failure, cancellation, call, outcome] = wanted.map((key) => found.get(key));
-    if (stored === undefined) return unlessSpawned("no longer exists");
-    const record = decodeRecord(stored.key, stored.value);
-    if (record.state === "cancelled") return cancelled;
-    if (record.state === "done") return unlessSpawned("is done");
-    if (record.state === "failed") {
-      const history = decodeHistory(failure);
+    const found = await readParent(typeContext.store, parent, id, ctx);
+    if (found.state === "failed") {
+      const history = decodeHistory(found.history);
       if (history.isCancelled === true) return cancelled;
       // The child's failure may have passed through several parents, to one that has handled it.
       const reason = isSpawned ? null : await whyAbandoned(typeContext, parent.id, history, ctx);
       return reason && `${subject} has failed, and ${reason}`;
     }
-    if (cancels(cancellation?.value, record.messageId)) return cancelled;
-    const step = call && decodeItem<Step>(call.key, call.value);
-    if (step?.child?.id !== id || step.state === "reset") return unlessSpawned("has continued without it");
-    return step.state === "waiting" && outcome === undefined ? null : unlessSpawned("already has its failure");
+    if (found.state !== "calling") return found.state === "cancelled" ? cancelled : unlessSpawned(REASONS[found.state]);
+    return found.call.state === "waiting" && !found.hasOutcome ? null : unlessSpawned("already has its failure");
   } catch (error) {
     if (!hasCode(error, "PERMISSION_DENIED", "MALFORMED")) throw error;
     return unlessSpawned(`cannot be read (${(error as Error).message})`);

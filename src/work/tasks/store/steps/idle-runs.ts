@@ -11,7 +11,7 @@ import { comparison, getOp, prefixEnd, prefixRange } from "../../../../client/kv
 import { scanValues } from "../../../../client/kv/value-scan.ts";
 import type { ByteString, KeyValue } from "../../../../shared/wire/kv.ts";
 import { claimKeyOf, type StoredTask } from "../../format/stage.ts";
-import { idempotencyKey, PATHS, type Step, stepsIn } from "../../format/steps/step-format.ts";
+import { PATHS, type Step, stepsIn } from "../../format/steps/step-format.ts";
 import type { TaskTypeContext } from "../type-context.ts";
 
 /** The write of a call can carry the end of the previous step. */
@@ -25,35 +25,6 @@ export async function ifOnlyWaiting(
 ): Promise<StoredTask | null> {
   if (task.record.state !== "open" || !task.record.hasSteps) return null;
   return (await ifOnlyBackingOff(typeContext, task, ctx)) ?? (await ifOnlyCalling(typeContext, task, ctx));
-}
-
-/** Whether a workflow has called a child or a group, and has not stored the outcome. Neither a spawn nor the loser of a race counts. */
-export async function hasOpenCall(
-  { store, keys }: Pick<TaskTypeContext, "store" | "keys">,
-  id: string,
-  ctx: OperationContext,
-): Promise<boolean> {
-  const root = keys.steps(id);
-  const calls: Pick<Step, "name" | "started">[] = [];
-  // Only the step that is named after it tells a legacy spawn from a call. These are the calls without such a step.
-  const unpaired = new Map<string, number>();
-  const count = (name: string, change: number): unknown => unpaired.set(name, (unpaired.get(name) ?? 0) + change);
-  const positions = new Map<string, number>();
-  for await (const { kvs } of scanValues(store, prefixRange(root + PATHS.steps), {}, () => ctx.callOptions())) {
-    for (const step of stepsOf(root, kvs)) {
-      const { kind, name, state, started, isSpawned } = step;
-      if (kind === "step") count(name, -1);
-      if (kind !== "call") continue;
-      count(`spawn: ${name}`, 1);
-      positions.set(idempotencyKey(step), started);
-      if (state === "waiting" && isSpawned !== true) calls.push({ name, started });
-    }
-  }
-  const open = calls.filter(({ name }) => (unpaired.get(`spawn: ${name}`) ?? 0) > 0);
-  if (open.length === 0) return false;
-  const [marker] = (await readKeys(store, [root + PATHS.lostCalls], ctx)).values();
-  const lostThrough = positions.get(marker?.value ?? "") ?? 0;
-  return open.some(({ started }) => started > lostThrough);
 }
 
 /** Any other open wait proves nothing, because the handler may work beside it, outside steps or without `recordStart`. */
@@ -79,7 +50,7 @@ async function ifOnlyCalling(
   return { ...task, unchanged: [...task.unchanged, noLaterStep, comparison(outcome, { createRevision: 0 })] };
 }
 
-function stepsOf(root: ByteString, kvs: readonly KeyValue[]): Step[] {
+export function stepsOf(root: ByteString, kvs: readonly KeyValue[]): Step[] {
   return stepsIn(new Map(kvs.map(({ key, value }) => [key.slice(root.length), value])), { skipsDamaged: true });
 }
 
