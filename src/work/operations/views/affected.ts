@@ -26,7 +26,7 @@ export interface Affected {
   readonly groups: readonly { readonly name: string; readonly unfinished: number }[];
   /** At any depth. */
   readonly children: readonly TaskReference[];
-  /** The blocked tasks that depend on one that ends, or on a dependant that then fails. */
+  /** The blocked tasks that depend on one that ends, or on a dependant or a calling parent that then fails. */
   readonly dependants: readonly (TaskReference & Pick<Blocked, "join">)[];
   /** The workflows that wait for a task that ends or fails, at any depth. Each fails unless it catches the error. */
   readonly parents: readonly WaitingParent[];
@@ -54,11 +54,16 @@ export async function affectedBy(
   const [blocked] = await Promise.all([search.readBlocked(), search.findDescendants(tasks)]);
   const descendants = operation === "remove" ? [] : await search.descendantsFor(blocked);
   const ending = [...(operation === "cancelDescendants" ? [] : tasks), ...descendants];
-  const dependants = dependantsOf(ending, blocked);
-  const failing = dependants.filter(({ join }) => join === "all");
-  const { parents, isPartial } = await waitingParents(operator.q.store, [...ending, ...failing], ctx);
-  const { groups, children } = search;
-  return { groups: [...groups.values()], children, dependants, parents, isPartial: isPartial || search.isPartial };
+  const [groups, { children }] = [[...search.groups.values()], search];
+  // A parent that fails has dependants too, and each of those can have a waiting parent.
+  for (let dependants = dependantsOf(ending, blocked); ;) {
+    const failing = dependants.filter(({ join }) => join === "all");
+    const { parents, isPartial } = await waitingParents(operator.q.store, [...ending, ...failing], ctx);
+    const all = dependantsOf([...ending, ...parents.filter(({ isSpawner }) => !isSpawner)], blocked);
+    if (all.length <= dependants.length)
+      return { groups, children, dependants, parents, isPartial: isPartial || search.isPartial };
+    dependants = all;
+  }
 }
 
 function dependantsOf(ending: readonly TaskReference[], blocked: readonly Dependant[]): Affected["dependants"] {
