@@ -1,6 +1,7 @@
 /** One-line bugs that break a main guarantee of each backend, and the tests of the gate that catch them. */
 import { ENTITY_BUGS } from "./entity-bugs.ts";
 import type { Patch } from "./mutant.ts";
+import { RELATED_TASK_BUGS } from "./related-task-bugs.ts";
 
 export interface BackendBug {
   /** The backend and the bug's effect, in kebab-case. */
@@ -299,4 +300,11 @@ export const BACKEND_BUGS: readonly BackendBug[] = [
     testName: /^3pc: the databases finish/,
     error: /strictly deep-equal/,
   },
+  ...RELATED_TASK_BUGS.map(({ action, link, patch }) => ({
+    name: `related-tasks-${action}-ignores-${link}`.replace(/[A-Z]/g, (letter) => `-${letter.toLowerCase()}`),
+    patches: [patch],
+    testFile: "test/jobs/family/rules.slow.test.ts",
+    testName: new RegExp(`^${action}, ${link}:`),
+    error: /strictly equal|beside the cleanup/,
+  })),
 ];
