@@ -47,7 +47,12 @@ function setUpDeploys() {
   const fill = async ({ q, cards }) => {
     await run(cards.get("a", { callId: "first" }).set("4111"));
     await run(cards.get("a").copy("b"));
-    const job = q.tasks.define("job", async (_, task) => void (await cards.get("c", { callId: task }).set("4111")));
+    const job = q.tasks.define("job", (_, task) =>
+      cards
+        .get("c", { callId: task })
+        .set("4111")
+        .then(() => null),
+    );
     job.start();
     await run(job.run(null));
     await world.advance(3 * MINUTE);
@@ -124,7 +129,7 @@ test("reencrypt() loses no concurrent call", async () => {
       .set("4111"),
   );
   const [converting, calling] = [start({ keys: [NEW, OLD] }), start({ keys: [NEW, OLD] })];
-  const txn = converting.store.txn;
+  const txn = converting.store.txn.bind(converting.store);
   converting.store.txn = async (request, call) => {
     if (request.compare[0]?.key === "entity/card//state/a") await calling.cards.get("a").set("5222");
     return await txn(request, call);

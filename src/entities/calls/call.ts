@@ -1,10 +1,8 @@
 /** What a client can ask of one entity. Each kind first runs the due alarms. */
-import type { TransactionAttempt } from "../../client/kv/staging.ts";
 import type { InTrace } from "../../shared/tracing/in-trace.ts";
 import type { ByteString } from "../../shared/wire/kv.ts";
-import type { Applied, Invocation, Position } from "../core/apply.ts";
 import type { EntityTypeContext } from "../type-context.ts";
-import type { Effect } from "./staged-effects.ts";
+import type { MethodApplied } from "./observer.ts";
 
 /** The key that records that a call has taken effect. */
 export interface CallId {
@@ -44,20 +42,6 @@ export interface Call {
   /** How many of the alarms that have run before it were due no later than their predecessors. */
   repeatedAlarms: number;
 }
-
-/** The run of a method from which a result comes. */
-export interface MethodApplied {
-  readonly position: Position;
-  readonly invocation: Invocation;
-  readonly applied: Applied<Effect>;
-}
-
-/** Is told when a call starts. The function that it returns gets the method's run, unless the call throws or is a repetition. */
-export type CallObserver = (
-  type: EntityTypeContext,
-  subject: string,
-  attempt: TransactionAttempt | undefined,
-) => ((run: MethodApplied) => void) | undefined;
 
 /** The encoded result, or what the method has thrown. */
 export type Reply = { readonly result: string; readonly run?: MethodApplied } | { readonly thrown: unknown };

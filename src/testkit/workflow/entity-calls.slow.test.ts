@@ -10,7 +10,7 @@ function check(handler, options = {}) {
       methods: {
         charge: (wallet, cents) => (wallet.state.cents -= cents),
         balance: (wallet) => wallet.state.cents,
-        pay: (wallet, id) => void (wallet.state.paid.includes(id) || wallet.state.paid.push(id)),
+        pay: (wallet, id) => wallet.state.paid.includes(id) || wallet.state.paid.push(id),
         set(wallet, cents) {
           wallet.state = { ...wallet.state, cents, changedAt: wallet.now };
           wallet.setAlarm("interest", { delayMs: 0 });
@@ -31,11 +31,14 @@ function check(handler, options = {}) {
   return checkWorkflow(define, { input: null, ...options });
 }
 
-const inStep = (body) => (context) => context.task.step("pay", async (step) => void (await body({ ...context, step })));
+const inStep = (body) => (context) => context.task.step("pay", (step) => body({ ...context, step }).then(() => null));
 
 for (const [name, handler] of Object.entries({
   "a step without a callId": inStep(({ ada }) => ada().charge(30)),
-  "a handler without a callId": async ({ ada }) => void (await ada().charge(30)),
+  "a handler without a callId": ({ ada }) =>
+    ada()
+      .charge(30)
+      .then(() => null),
   "a random callId": inStep(({ ada }) => ada(crypto.randomUUID()).charge(30)),
   "a random ID in the arguments": inStep(({ ada }) => ada().pay(crypto.randomUUID())),
   "a method that only submits a task": inStep(({ ada }) => ada().notify()),

@@ -7,10 +7,11 @@
 import { isDeepStrictEqual } from "node:util";
 import type { Quorate } from "../../api/quorate.ts";
 import { hasCode } from "../../client/context/operation-context.ts";
-import type { MethodApplied } from "../../entities/calls/call.ts";
+import type { MethodApplied } from "../../entities/calls/observer.ts";
+import type { Effect } from "../../entities/calls/staged-effects.ts";
 import { applyMethod } from "../../entities/core/apply.ts";
+import type { Behaviour } from "../../entities/core/behaviour.ts";
 import type { Alarm, EntityRecord } from "../../entities/core/record.ts";
-import type { EntityTypeContext } from "../../entities/type-context.ts";
 import { numbered, type Scope, type TracedWorker } from "./scopes.ts";
 
 export const ENTITY_REMEDY: string =
@@ -18,7 +19,7 @@ export const ENTITY_REMEDY: string =
   "A transaction takes no callId, so read and put one key in it that marks it as done.";
 
 interface Change extends MethodApplied {
-  readonly type: EntityTypeContext;
+  readonly type: Behaviour<Effect>;
   readonly worker: TracedWorker;
   readonly scope: Scope;
 }

@@ -19,10 +19,10 @@ function defineWallets(q: Quorate, name: string) {
       },
       payLater: (wallet, to: string, cents: number) =>
         wallet.setAlarm("pay", { id: `${cents}`, delayMs: 50 }, to, cents),
-      pay: (wallet, to: string, cents: number) => void wallet.send(wallets, to).receive(cents),
+      pay: (wallet, to: string, cents: number) => wallet.send(wallets, to).receive(cents),
       receive: (wallet, cents: number) => wallet.state.received.push(cents),
     },
-    alarms: { pay: (wallet, to: string, cents: number) => void wallet.send(wallets, to).receive(cents) },
+    alarms: { pay: (wallet, to: string, cents: number) => wallet.send(wallets, to).receive(cents) },
   });
   return wallets;
 }

@@ -82,7 +82,9 @@ for (const [name, start, skip] of [
       for (const kind of ["alarms", "sends"])
         assert.deepEqual(await q.tasks.type(`account/${kind}`).length(), { blocked: 0, waiting: 0, running: 0 });
       const states = await Promise.all(KEYS.map((key) => accounts.read(key)));
-      const [debits, credits] = ["debits", "credits"].map((field) => states.flatMap((state) => state[field]).sort());
+      const [debits, credits] = ["debits", "credits"].map((field) =>
+        states.flatMap((state) => state[field] as string[]).sort(),
+      );
       assert.deepEqual(credits, debits);
       return { states, debits };
     };

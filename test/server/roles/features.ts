@@ -109,8 +109,8 @@ function defineWallets(q: Quorate, name = "name") {
     methods: {
       add: (wallet, cents: number) => (wallet.state += cents),
       addLater: (wallet) => wallet.setAlarm("add", { delayMs: 1 }),
-      pay: (wallet, to: string) => void wallet.send(recipients(to), "a").add(1),
-      mail: (wallet) => void wallet.submit(q.tasks.type<null, void>("type"), null),
+      pay: (wallet, to: string) => wallet.send(recipients(to), "a").add(1),
+      mail: (wallet) => wallet.submit(q.tasks.type<null, void>("type"), null),
     },
     alarms: { add: (wallet) => void (wallet.state += 1) },
   });

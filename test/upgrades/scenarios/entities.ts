@@ -11,7 +11,7 @@ function define({ q, name }: Context, options: object) {
     methods: {
       deposit: (wallet, cents: number) => (wallet.state.cents += cents),
       note: (wallet, text: string) => void wallet.state.log.push(text),
-      tell: (wallet, text: string) => void wallet.send(wallets, "bob").note(text),
+      tell: (wallet, text: string) => wallet.send(wallets, "bob").note(text),
       remind: (wallet, id: string, delayMs: number) => wallet.setAlarm("ring", { id, delayMs }, id),
     },
     alarms: { ring: (wallet, id: string) => void wallet.state.log.push(id) },
