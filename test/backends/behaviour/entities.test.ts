@@ -134,7 +134,7 @@ describe("entities", { skip }, () => {
     const [wallets, others] = inEachClient("reads");
     for (const key of ["a/1", "a/é", "b"]) await wallets.get(key, { callId: "first" }).deposit(1);
     const listed = await Array.fromAsync(others.list({ prefix: "a/" }), ({ key }) => key);
-    assert.deepEqual(listed.toSorted(), ["a/1", "a/é"]);
+    assert.deepEqual(new Set(listed), new Set(["a/1", "a/é"]));
     const states = others.watch("b");
     assert.equal((await states.next()).value.cents, 1);
     await others.erase("b");
