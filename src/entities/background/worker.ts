@@ -1,5 +1,6 @@
 /** Runs an entity type's wake-ups and incoming messages, as the handlers of its two task types. */
 import type { CallOptions } from "../../client/connection/store.ts";
+import { endedPromise } from "../../client/context/background.ts";
 import { messageOf } from "../../client/context/error-message.ts";
 import { hasCode, OperationContext } from "../../client/context/operation-context.ts";
 import { snooze } from "../../client/context/snooze.ts";
@@ -36,7 +37,7 @@ const WARN_AT_ATTEMPT = 3;
 
 /** Runs the alarms of an entity type, and the messages that are sent to it, until `drain()` is called. */
 export class EntityWorker implements AsyncDisposable {
-  /** Resolves when the worker has stopped, and rejects with the error that stopped it, if any. */
+  /** Resolves when the worker has stopped, and rejects with the error that stopped it. If unhandled, that ends the process. */
   readonly ended: Promise<void>;
   readonly #type: EntityTypeContext;
   readonly #executor: Executor;
@@ -56,8 +57,10 @@ export class EntityWorker implements AsyncDisposable {
     void type.state.settings.updateMark(type.codec.encryption);
     void type.state.settings.secrets.beforeUse(type.codec.encryption, type.state.writers);
     this.#sweepLater(messages.name);
-    this.ended = Promise.all(this.#workers.map(({ ended }) => ended)).then(() => undefined);
-    void this.ended.catch(() => undefined).then(() => this.#sweepTimer?.cancel());
+    const running = Promise.all(this.#workers.map(({ ended }) => ended)).finally(() => this.#sweepTimer?.cancel());
+    // If one has failed, the other stops too.
+    void running.catch(() => Promise.allSettled(this.#workers.map((worker) => worker.drain())));
+    this.ended = endedPromise(type.store, running);
   }
 
   /**
@@ -65,7 +68,7 @@ export class EntityWorker implements AsyncDisposable {
    * @throws QuorateError `TIMEOUT`, `ABORTED`
    */
   async drain(options?: CallOptions): Promise<void> {
-    await Promise.all(this.#workers.map((worker) => worker.drain(options)));
+    await Promise.all([this.ended, ...this.#workers.map((worker) => worker.drain(options))]);
   }
 
   [Symbol.asyncDispose](): Promise<void> {
