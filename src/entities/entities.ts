@@ -105,11 +105,11 @@ export class Entities {
     definition: EntityDefinition<State, Methods, Alarms, MethodName, AlarmName, Rest>,
   ): EntityType<
     State,
-    {
+    NoInfer<{
       [Name in keyof Methods]: Methods[Name] extends (entity: never, ...args: infer Args) => infer Result
         ? (...args: Args) => Result
         : never;
-    }
+    }>
   > {
     is.nameOf("entity")(name, CALL, "name");
     const checked = withSchemaOfCodec(checkOptions(CALL, definition as unknown as Definition, DEFINITION));

@@ -129,9 +129,9 @@ export type EntityDefinition<
   readonly alarms?: { readonly [Name in AlarmName]: unknown };
 } & {
   /** Synchronous functions, which may run again. A return stores the changes, and a throw stores nothing. */
-  readonly methods: Readonly<Record<string, EntityMethod<State, AlarmName, Alarms, Rest>>>;
+  readonly methods: Readonly<Record<string, EntityMethod<State, NoInfer<AlarmName>, Alarms, Rest>>>;
   /** The functions that `setAlarm` names. A due one runs before any call. */
-  readonly alarms?: Readonly<Record<string, EntityMethod<State, AlarmName, Alarms, Rest>>>;
+  readonly alarms?: Readonly<Record<string, EntityMethod<State, NoInfer<AlarmName>, Alarms, Rest>>>;
 } & EntityOptions<NoInfer<MethodName>>;
 
 /** Options of `EntityType.get`. */

@@ -1,5 +1,5 @@
 /** Type tests of entities. `npm run types` checks this file; it is never run. */
-import type { Entity, Quorate } from "../../../src/index.ts";
+import type { Entity, EntityType, Quorate } from "../../../src/index.ts";
 import { typeOf } from "./type-of.ts";
 
 declare const q: Quorate;
@@ -91,3 +91,15 @@ q.tasks.define("order", async (cents: number, task) => {
 q.entities.define("a", { initial: () => 0, methods: { open() {} }, createdBy: ["opn"] });
 // @ts-expect-error a method is synchronous
 q.entities.define("a", { initial: () => 0, methods: { open: async (entity) => entity.state } });
+
+// Neither an annotated result nor an annotated method takes the types from the other methods.
+const counters: EntityType<number, { add(amount: number): number }> = q.entities.define("counter", {
+  initial: () => 0,
+  methods: { add: (counter, amount: number) => (counter.state += amount) },
+});
+typeOf(counters.get("a").add(1)).is<Promise<number>>(true);
+q.entities.define("a", {
+  initial: (): Lot => ({ best: 0, bidder: "" }),
+  methods: { best: bestOf, open: (lot) => lot.setAlarm("close", { delayMs: 1 }) },
+  alarms: { close: (lot) => lot.delete() },
+});
