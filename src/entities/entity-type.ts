@@ -19,6 +19,7 @@ import { runInTransaction } from "./calls/in-transaction.ts";
 import { stateOf } from "./core/apply.ts";
 import { describeEntity, mismatch } from "./core/errors.ts";
 import { MAX_VALUE_BYTES } from "./core/limits.ts";
+import { givenArguments } from "./core/values.ts";
 import { eraseEntity } from "./store/erase.ts";
 import { readPatiently, readRecord } from "./store/read.ts";
 import { reencryptAll } from "./store/reencrypt.ts";
@@ -183,8 +184,9 @@ export class EntityType<State, Methods> {
     const entity = describeEntity(this.name, identifier(key, "entities.get", "key"));
     const handle: Record<string, unknown> = {};
     for (const method of type.methodNames) {
-      handle[method] = async (...args: unknown[]) => {
+      handle[method] = async (...all: unknown[]) => {
         refuseInMethod();
+        const args = givenArguments(all);
         const subject = `${entity}: ${method}()`;
         const encoded = type.encode(args, subject, "the arguments", MAX_VALUE_BYTES);
         const observe = type.services.observer?.(type, subject, attempt);

@@ -1,6 +1,7 @@
 /** Calls of one key: their order, their cost, what they store, and their limits. */
 import assert from "node:assert/strict";
 import { test } from "node:test";
+import { structured } from "../../src/client/codec/index.ts";
 import { json } from "../../src/client/kv/codec.ts";
 import { MAX_CACHED_BYTES, RecordCache } from "../../src/entities/store/record-cache.ts";
 import { defineWallets, scripted, setUp, writesIn } from "./world.ts";
@@ -207,6 +208,67 @@ test("an instance of an unregistered class is refused in the state, the argument
     scripted(connect().q).call(() => 1),
     "CLASS_NOT_REGISTERED",
   );
+});
+
+test("an unregistered instance inside a registered one is refused, unless fromJSON creates it again", async () => {
+  class Line {
+    count = 1;
+    isEmpty() {
+      return this.count === 0;
+    }
+  }
+  class Order {
+    lines = [];
+    gift = null;
+  }
+  const fromJSON = ({ lines, gift }) =>
+    Object.assign(new Order(), { gift, lines: lines.map((line) => Object.assign(new Line(), line)) });
+  for (const codec of [undefined, structured()]) {
+    for (const toJSON of [undefined, ({ lines, gift }) => ({ lines, gift })]) {
+      const { run, connect, refusal } = setUp();
+      const { q } = connect({ classes: { Order: { class: Order, fromJSON, toJSON } } });
+      const { type, call } = scripted(q, { codec, initial: () => new Order() });
+      await run(call((order) => order.state.lines.push(new Line())));
+      const addGift = (order) => void (order.state.gift = new Line());
+      await refusal(call(addGift), "INVALID_ARGUMENT", /the state would lose a Line at \.gift/);
+      const { lines, gift } = await run(type.read("k"));
+      assert.deepEqual([lines, gift], [[new Line()], null]);
+    }
+  }
+});
+
+test("an optional argument that is undefined gets its default with json(), in a call, a message and an alarm", async () => {
+  const { world, run, connect } = setUp();
+  const note = (log, text = "default") => log.state.push(text);
+  const logs = connect().q.entities.define("log", {
+    codec: json(),
+    initial: () => [],
+    methods: {
+      note,
+      later(log) {
+        log.send(logs, log.key).note(undefined);
+        log.setAlarm("note", { delayMs: 1 }, undefined);
+      },
+    },
+    alarms: { note },
+  });
+  logs.start();
+  await run(logs.get("k").note(undefined));
+  await run(logs.get("k").later());
+  await world.advance(1_000);
+  assert.deepEqual(await run(logs.read("k")), ["default", "default", "default"]);
+});
+
+test("a codec that decodes asynchronously is refused", async () => {
+  const { run, connect, refusal } = setUp();
+  const codec = { encode: JSON.stringify, decode: async (bytes) => JSON.parse(new TextDecoder().decode(bytes)) };
+  const wallets = defineWallets(connect().q, { codec });
+  await refusal(
+    wallets.get("ada").deposit(1),
+    "INVALID_ARGUMENT",
+    /"ada" of "wallet".*give entities a synchronous codec/,
+  );
+  assert.equal(await run(wallets.read("ada")), null);
 });
 
 test("a method cannot call Quorate, even if it ignores the error, and cannot be asynchronous", async () => {

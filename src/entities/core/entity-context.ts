@@ -7,6 +7,7 @@ import { withAlarm, withoutAlarm } from "./alarms.ts";
 import type { Behaviour } from "./behaviour.ts";
 import { MAX_EFFECTS, MAX_VALUE_BYTES } from "./limits.ts";
 import type { Alarm } from "./record.ts";
+import { givenArguments } from "./values.ts";
 
 const instant: Rule = rule(
   "a Date, or a time in Unix milliseconds",
@@ -92,7 +93,12 @@ export class EntityContext<Effect> {
       if ((at === undefined) === (delayMs === undefined)) throw invalidArgument(`${call}: give either at or delayMs`);
       const time = Math.ceil(delayMs === undefined ? Number(at) : this.#now + delayMs);
       if (time > this.#now + MAX_DELAY_MS) throw badValue(at, call, "at", "give a time within 30 years");
-      const text = this.#behaviour.encode(args, call, `the arguments of ${describe(name)}`, MAX_VALUE_BYTES);
+      const text = this.#behaviour.encode(
+        givenArguments(args),
+        call,
+        `the arguments of ${describe(name)}`,
+        MAX_VALUE_BYTES,
+      );
       changes.alarms = withAlarm(changes.alarms, { name, id, at: time, args: text });
     };
   }
@@ -121,7 +127,7 @@ export class EntityContext<Effect> {
         (...args: unknown[]): void => {
           const changes = this.#withCapacity();
           const stamp = Math.max(changes.sent + 1, recipient.nextStamp());
-          changes.effects.push(recipient.message(method, args, stamp));
+          changes.effects.push(recipient.message(method, givenArguments(args), stamp));
           changes.sent = stamp;
         };
       return Object.fromEntries(recipient.methodNames.map((method) => [method, sender(method)]));

@@ -1,6 +1,6 @@
 /** Walks the values of entities: to find an instance that would lose its class, and to compare the arguments of two calls. */
 import { isError } from "../../errors.ts";
-import type { ClassRegistry } from "../../shared/arguments/classes.ts";
+import { type ClassRegistry, jsonOfInstance } from "../../shared/arguments/classes.ts";
 import { builtInPrototypeOf, isPlainObject, tagOf } from "../../shared/arguments/describe.ts";
 import { accessor } from "../../shared/arguments/survey.ts";
 
@@ -16,36 +16,45 @@ export interface FoundInstance {
   readonly instance: object;
   /** Such as `.items[2]`. */
   readonly path: string;
+  /** Whether it is inside a registered instance, whose `fromJSON` may create it again. */
+  readonly isNested: boolean;
 }
 
-/** Finds a part that would be stored as plain data or as its `toJSON()`, although it has a class or is a function. */
-export function findInstance(value: unknown, classes: ClassRegistry, isStructured: boolean): FoundInstance | null {
+/** Finds the parts that would be stored as plain data or as their `toJSON()`, although they have a class or are functions. */
+export function findInstances(value: unknown, classes: ClassRegistry, isStructured: boolean): FoundInstance[] {
+  const found: FoundInstance[] = [];
+  const keys: (string | number)[] = [];
   let seen: Set<object> | undefined;
-  const within = (key: string | number, part: unknown, depth: number): FoundInstance | null => {
-    const found = visit(part, depth + 1);
-    return found && { instance: found.instance, path: accessor(key) + found.path };
+  const within = (key: string | number, part: unknown, isNested: boolean): void => {
+    keys.push(key);
+    visit(part, isNested);
+    keys.pop();
   };
-  const visit = (part: unknown, depth: number): FoundInstance | null => {
-    if (typeof part === "function") return { instance: part, path: "" };
-    if (typeof part !== "object" || part === null) return null;
-    if (depth > SHALLOW_LEVELS) {
-      if (seen?.has(part)) return null;
+  const visit = (part: unknown, isNested: boolean, isJson = false): void => {
+    if (typeof part !== "function" && (typeof part !== "object" || part === null)) return;
+    if (keys.length > SHALLOW_LEVELS) {
+      if (seen?.has(part)) return;
       (seen ??= new Set()).add(part);
     }
-    let found: FoundInstance | null = null;
-    if (isPlainObject(part)) {
-      for (const name in part) if ((found = within(name, Reflect.get(part, name), depth))) break;
-      return found;
+    const isPlain = typeof part === "object" && isPlainObject(part);
+    const registered = isPlain || isJson ? undefined : classes.find(part);
+    const json = registered === undefined ? part : jsonOfInstance(registered, part);
+    if (json !== part) visit(json, true, true);
+    else if (isPlain || registered !== undefined)
+      for (const name of Object.keys(part)) within(name, Reflect.get(part, name), isNested || !isPlain);
+    else if (!isKept(part, isStructured)) found.push({ instance: part, path: keys.map(accessor).join(""), isNested });
+    else if (Array.isArray(part) || /^(Map|Set)$/.test(tagOf(part))) {
+      let at = 0;
+      for (const member of part as Iterable<unknown>) within(at++, member, isNested);
     }
-    if (classes.find(part) !== undefined) return null;
-    if (!isKept(part, isStructured)) return { instance: part, path: "" };
-    const tag = Array.isArray(part) ? "Array" : tagOf(part);
-    if (tag !== "Array" && tag !== "Map" && tag !== "Set") return null;
-    let at = 0;
-    for (const member of part as Iterable<unknown>) if ((found = within(at++, member, depth))) break;
-    return found;
   };
-  return visit(value, 0);
+  visit(value, false);
+  return found;
+}
+
+/** Leaves out the optional arguments that are `undefined`, which a codec such as `json()` would turn into null. */
+export function givenArguments(args: readonly unknown[]): readonly unknown[] {
+  return args.slice(0, args.findLastIndex((each) => each !== undefined) + 1);
 }
 
 function isKept(instance: object, isStructured: boolean): boolean {

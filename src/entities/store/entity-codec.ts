@@ -4,6 +4,7 @@
  */
 import { parseStoredText, storedText } from "../../client/codec/serialize.ts";
 import { type Codec, EXTENDS_JSON, PLAIN_JSON } from "../../client/kv/codec.ts";
+import { handleIfPromise } from "../../client/kv/codec-calls.ts";
 import { type Encryption, encryptionOf, keyIdOf, notEncrypted } from "../../client/kv/encryption.ts";
 import { hasCode, QuorateError } from "../../errors.ts";
 import { invalidArgument } from "../../shared/arguments/check.ts";
@@ -15,7 +16,7 @@ import { fingerprintOf } from "../../work/encryption/secrets/headers.ts";
 import { TaskCipher } from "../../work/tasks/store/task-cipher.ts";
 import { TaskCodec } from "../../work/tasks/store/task-codec.ts";
 import { decodeRecord, type EntityRecord, encodeRecord } from "../core/record.ts";
-import { findInstance, withSortedFields } from "../core/values.ts";
+import { type FoundInstance, findInstances, withSortedFields } from "../core/values.ts";
 import { digestOf } from "./keys.ts";
 
 /** The most that one UTF-16 code unit takes in UTF-8. */
@@ -54,18 +55,32 @@ export class EntityCodec {
       const remedy = "use more keys, or store large data separately";
       throw invalidArgument(`${subject}: ${name} would have ${bytes} bytes, limit is ${maxBytes}; ${remedy}`);
     }
-    const found = this.#classes && findInstance(value, this.#classes, this.#isStructured);
-    if (found === null) return text;
+    const found = this.#findLost(value, text, subject);
+    if (found === undefined) return text;
     const place = `${describe(found.instance)}${found.path === "" ? "" : ` at ${found.path}`}`;
     const remedy = "give plain data, or add its class to the client option classes";
     throw invalidArgument(`${subject}: ${name} would lose ${place}; ${remedy}`);
   }
 
-  /** @throws QuorateError `CLASS_NOT_REGISTERED`, `INVALID_VALUE` */
+  /** Returns an instance in `value` that its `text` would not give back. */
+  #findLost(value: unknown, text: string, subject: string): FoundInstance | undefined {
+    const classes = this.#classes;
+    if (classes === null) return undefined;
+    const found = findInstances(value, classes, this.#isStructured);
+    if (!found[0]?.isNested) return found[0];
+    const kept = new Set(
+      findInstances(this.decode(text, subject), classes, this.#isStructured).map(({ path }) => path),
+    );
+    return found.find(({ path, isNested }) => !isNested || !kept.has(path));
+  }
+
+  /** @throws QuorateError `CLASS_NOT_REGISTERED`, `INVALID_VALUE`; `INVALID_ARGUMENT` for an asynchronous codec */
   decode(text: string, subject: string): unknown {
     if (text === "") return undefined;
     try {
-      return this.#plain.revive(parseStoredText(text), subject);
+      const value = this.#plain.revive(parseStoredText(text), subject);
+      if (!handleIfPromise(value)) return value;
+      throw invalidArgument(`${subject}: the codec's decode() returned a promise: give entities a synchronous codec`);
     } catch (error) {
       if (!hasCode(error, "INVALID_VALUE")) throw error;
       const message = error.message.replace("for the task type", "for the entity type");
@@ -75,8 +90,7 @@ export class EntityCodec {
 
   /** Identifies a call by its method and arguments, whatever the order of their fields. */
   hashOfCall(method: string, args: readonly unknown[], subject: string): string {
-    const given = args.slice(0, args.findLastIndex((each) => each !== undefined) + 1);
-    const sorted = this.#plain.storeInput(withSortedFields(given), subject, "the arguments", true);
+    const sorted = this.#plain.storeInput(withSortedFields(args), subject, "the arguments", true);
     return digestOf(`${method}\n${storedText(sorted)}`);
   }
 
