@@ -156,8 +156,9 @@ function summarize(kv: KeyValue, at: number): Batch {
 }
 
 function shortened(text: unknown): string {
+  const whole = typeof text === "string" ? withoutTimeoutAdvice(text) : "";
   // A slice alone would keep the whole text in memory.
-  return typeof text === "string" ? Buffer.from(withoutTimeoutAdvice(text).slice(0, MAX_ERROR)).toString() : "";
+  return Buffer.from(whole.length > MAX_ERROR ? `${whole.slice(0, MAX_ERROR - 1)}…` : whole).toString();
 }
 
 /** Leaves out the entries without a duration. They record a later decision, often of an attempt that has an entry already. */

@@ -1,10 +1,10 @@
 /** Reads the registry, and remembers its services, because one whose instances have all expired leaves no key. */
 import { instancesByService } from "../client/discovery/registry/instance-snapshot.ts";
 import { ALL_SERVICES, parseServiceKey } from "../client/discovery/registry/keys.ts";
-import { getPrefixOp, readNamed } from "../client/kv/multi-read.ts";
 import type { Instance, Quorate } from "../index.ts";
 import { byteStringOfText } from "../shared/wire/byte-string.ts";
 import type { CheckContext } from "./context.ts";
+import { readReadable } from "./readable.ts";
 
 export interface MissingService {
   readonly name: string;
@@ -27,9 +27,9 @@ const MAX_NAME = 256;
 /** By client, so that no visitor learns a name through another user's permissions. */
 const memories = new WeakMap<Quorate, Map<string, { readonly at: number; readonly isMissing: boolean }>>();
 
-export async function surveyServices({ q, call }: CheckContext): Promise<Survey> {
-  const read = getPrefixOp(ALL_SERVICES, { limit: MAX_SERVICE_KEYS, maxCount: 0 });
-  const { all } = await readNamed(q.store, { all: read }, call);
+export async function surveyServices(context: CheckContext): Promise<Survey> {
+  const { q } = context;
+  const all = await readReadable(ALL_SERVICES, { limit: MAX_SERVICE_KEYS }, context);
   const services = new Map(instancesByService(all.kvs));
   const lastKey = all.more ? (all.kvs.at(-1)?.key ?? "") : null;
   if (lastKey !== null) services.delete(parseServiceKey(lastKey)?.service ?? "");

@@ -1,13 +1,13 @@
 /** Finds the sagas that are stuck, a page at a time. */
 
 import { hasCode } from "../client/context/operation-context.ts";
-import { listNames } from "../client/kv/list-names.ts";
 import { prefixEnd, rangeRequest } from "../client/kv/requests.ts";
 import type { CallOptions, Quorate, SagaStatus, SagaType } from "../index.ts";
 import type { ByteString, KeyValue } from "../shared/wire/kv.ts";
 import { decodeRecord, SagaKeys } from "../transactions/saga/record.ts";
 import { PAGE_SIZE, readLiveSagas } from "../transactions/saga/unfinished.ts";
 import type { CheckContext } from "./context.ts";
+import { listReadable } from "./readable.ts";
 import { unindexedStuckSagas } from "./unindexed-sagas.ts";
 
 export interface SagaName {
@@ -82,7 +82,7 @@ async function* candidates(
   from: ByteString,
   call: CallOptions,
 ): AsyncGenerator<readonly [SagaKeys, KeyValue]> {
-  for await (const type of listNames(store, kind, call)) {
+  for await (const type of listReadable(store, kind, call)) {
     try {
       const keys = new SagaKeys(type, kind);
       if (prefixEnd(keys.records) <= from) continue;

@@ -4,11 +4,11 @@
  */
 
 import { hasCode, OperationContext } from "../client/context/operation-context.ts";
-import { listNames } from "../client/kv/list-names.ts";
 import type { CallOptions, Quorate } from "../index.ts";
 import { inBackground } from "../shared/arguments/background.ts";
 import { SagaKeys } from "../transactions/saga/record.ts";
 import { stuckRecordsAnd } from "../transactions/saga/unfinished.ts";
+import { listReadable } from "./readable.ts";
 
 type IdsByType = ReadonlyMap<string, readonly string[]>;
 
@@ -62,7 +62,7 @@ export async function unindexedStuckSagas(
 /** `scanMs` leaves out the listing of the types, which is what waits during an outage. */
 async function scan({ store }: Quorate, kind: string): Promise<{ byType: IdsByType; scanMs: number }> {
   const call = inBackground({ timeoutMs: TIMEOUT_MS });
-  const types = await Array.fromAsync(listNames(store, kind, call));
+  const types = await Array.fromAsync(listReadable(store, kind, call));
   const startedAt = store.clock.now();
   const byType = new Map<string, string[]>();
   for (const type of types) {

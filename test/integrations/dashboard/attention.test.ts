@@ -38,10 +38,12 @@ for (const [kind, expected] of Object.entries({
   unownedPartitions: /^Partition set accounts has no owner for 2 of 2 partitions, if it lasts$/,
   failingStep: /^Step charge of pay has failed 4 times in the last hour$/,
 })) {
-  scenario(`the overview reports ${kind} until it is repaired`, async ({ q, sleep, report }) => {
+  scenario(`the overview reports ${kind} until it is repaired`, async ({ q, sleep, context, report }) => {
     const repair = await Reflect.get(incidents, kind)(q);
     await sleep(70_000);
     assert.match(await report(), expected);
+    const [{ cause, remedy }] = (await getOverview.run({ attention: true }, context)).flatMap((it) => it.findings);
+    assert.ok(cause && remedy, "it has a cause and a next step");
     await repair();
     await sleep(40_000);
     assert.equal(await report(), "");

@@ -59,7 +59,8 @@ for (const [title, onError] of Object.entries({ "aborts the transaction": undefi
   scenario(`a database's error that ${title} is its service's incident`, async ({ west, traffic, findings, row }) => {
     west.onWrite = readOnly;
     await traffic(18_000, onError);
-    assert.match((await findings())[0].problem, /^has failed its last 18 .* Latest error: the database is read-only$/);
+    const [{ problem, cause }] = await findings();
+    assert.deepEqual([problem, cause], ["has failed its last 18 transactions", "the database is read-only"]);
     assert.partialDeepStrictEqual(await row(), { committed: onError ? 18 : 0, failures: 18, refusals: 0 });
     west.onWrite = noop;
     await traffic(1);
@@ -120,8 +121,8 @@ scenario("an incident has no advice for programmers, and keeps the time at which
   const { store, west, traffic, findings } = given;
   west.onWrite = hang;
   await traffic(20_000);
-  const [{ problem, firstSeenAt }] = await findings();
-  assert.match(problem, /Latest error: timed out after 5000 ms$/);
+  const [{ cause, firstSeenAt }] = await findings();
+  assert.equal(cause, "timed out after 5000 ms");
   assert.ok(store.clock.wallClock() - firstSeenAt < 1_000);
   await traffic(1);
   const { txn } = store;

@@ -92,7 +92,7 @@ for (const [fault, methods] of Object.entries({
     await traffic(8_000);
     assert.equal(await report(), "");
     await traffic(9_000);
-    assert.match(await report(), /^Participant west has failed its last \d+ transactions\. Latest error: .+$/);
+    assert.match(await report(), /^Participant west has failed its last \d+ transactions$/);
     const { committed, aborted, unattributed, participants, buckets } = await outcomes();
     assert.deepEqual(
       participants.map(({ name, failures }) => [name, failures]),

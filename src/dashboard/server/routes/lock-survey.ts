@@ -1,6 +1,6 @@
 /** Counts the locks or elections that are in use, and describes the most contended ones. */
 import { hasCode } from "../../../client/context/operation-context.ts";
-import { prefixEnd, rangeRequest } from "../../../client/kv/requests.ts";
+import { readReadable } from "../../../incidents/readable.ts";
 import { textOf } from "../../../shared/wire/byte-string.ts";
 import type { Context } from "../route.ts";
 import { getLock, type LockKind } from "./locks.ts";
@@ -27,8 +27,7 @@ const MAX_DESCRIBED = 10;
 
 export async function surveyLocks(kind: LockKind, context: Context): Promise<LockSurvey> {
   const prefix = `${kind}/`;
-  const request = rangeRequest(prefix, { rangeEnd: prefixEnd(prefix), keysOnly: true, limit: MAX_KEYS, maxCount: 0 });
-  const { kvs, more } = await context.q.store.range(request, context.call);
+  const { kvs, more } = await readReadable(prefix, { limit: MAX_KEYS, keysOnly: true }, context);
   const claims = new Map<string, number>();
   for (const { key } of kvs) {
     const end = key.indexOf("//", prefix.length);
@@ -43,9 +42,9 @@ export async function surveyLocks(kind: LockKind, context: Context): Promise<Loc
 }
 
 async function summaryOf(kind: LockKind, name: string, context: Context): Promise<HolderSummary[]> {
-  // An application's own keys under the prefix can have a name that is not valid.
+  // An application's own keys under the prefix can have a name that is not valid, and a role may cover only some keys of a name.
   const view = await getLock.run({ kind, name }, context).catch((error: unknown) => {
-    if (hasCode(error, "INVALID_ARGUMENT")) return null;
+    if (hasCode(error, "INVALID_ARGUMENT", "PERMISSION_DENIED")) return null;
     throw error;
   });
   if (view === null || view.claims.length === 0) return [];

@@ -1,10 +1,9 @@
 /** Finds what a store is used for, apart from tasks and queues, with the first few objects of each kind. */
 import { hasCode } from "../../../client/context/operation-context.ts";
-import { surveyOwnership } from "../../../client/coordination/partitions/ownership.ts";
-import { listNames } from "../../../client/kv/list-names.ts";
 import { getPrefixOp, readKeys, readNamed } from "../../../client/kv/multi-read.ts";
 import { type EntityTypeRow, entityTypeRow, listEntityTypes } from "../../../entities/operations.ts";
 import { type Outcomes, readOutcomes } from "../../../incidents/outcomes.ts";
+import { listReadable, surveyPartitions } from "../../../incidents/readable.ts";
 import { surveyServices } from "../../../incidents/service-survey.ts";
 import { findStuckSagas } from "../../../incidents/stuck-sagas.ts";
 import { byteStringOfText } from "../../../shared/wire/byte-string.ts";
@@ -57,7 +56,7 @@ export async function readUsage(context: Context): Promise<Usage> {
     readServices(context).catch(nullIfDenied),
     readHolders(["election"], context),
     readHolders(["lock", "rw", "semaphore"], context),
-    readPartitions(context),
+    readPartitions(context).catch(nullIfDenied),
     readTransactions(context).catch(nullIfDenied),
     readSagas(context),
     readEntities(context).catch(nullIfDenied),
@@ -101,8 +100,8 @@ async function readHolders(kinds: readonly LockKind[], context: Context): Promis
   return { rows: rows.slice(0, ROWS), count, isLowerBound: surveys.some(({ isLowerBound }) => isLowerBound) };
 }
 
-async function readPartitions({ q, call }: Context): Promise<Usage["partitions"]> {
-  const { sets, isTruncated } = await surveyOwnership(q.store, call);
+async function readPartitions(context: Context): Promise<Usage["partitions"]> {
+  const { sets, isTruncated } = await surveyPartitions(context);
   if (sets.length === 0) return null;
   return {
     rows: sets
@@ -128,7 +127,7 @@ async function readSagas(context: Context): Promise<Usage["sagas"]> {
   const [{ store }, { call }] = [context.q, context];
   const summariesOf = async (kind: SagaSummary["kind"]): Promise<SagaSummary[]> => {
     const rows: SagaSummary[] = [];
-    for await (const name of listNames(store, kind, call)) {
+    for await (const name of listReadable(store, kind, call)) {
       const root = `${kind}/${byteStringOfText(name)}//`;
       const reads = {
         live: getPrefixOp(`${root}l/`, { keysOnly: true, limit: MAX_SAGA_KEYS, maxCount: 0 }),

@@ -50,17 +50,16 @@ export async function checkTasks(operator: Operator): Promise<Result> {
 
 export async function checkQueues(operator: Operator): Promise<Result> {
   const { q, call } = operator;
-  const notes = await mapBatched(
-    (await namesOf("queue", operator)).slice(0, MAX_NAMES),
-    async (name): Promise<Remark[]> => {
-      if (!(await q.queue(name).isPaused(call))) return [];
-      const { ready, grouped, held, lowerBounds } = await queueRow(name, operator);
-      const count = ready + grouped - held;
-      const problem = `is paused with ${amount(count, "waiting message", lowerBounds.length > 0)}`;
-      return count > 0 ? [{ subject: `Queue ${name}`, kind: "paused", problem, count, params: { name } }] : [];
-    },
-  );
-  return { findings: [], notes: notes.flat(), unknown: null };
+  const names = await namesOf("queue", operator);
+  const notes = await mapBatched(names.slice(0, MAX_NAMES), async (name): Promise<Remark[]> => {
+    if (!(await q.queue(name).isPaused(call))) return [];
+    const { ready, grouped, held, lowerBounds } = await queueRow(name, operator);
+    const count = ready + grouped - held;
+    const problem = `is paused with ${amount(count, "waiting message", lowerBounds.length > 0)}`;
+    return count > 0 ? [{ subject: `Queue ${name}`, kind: "paused", problem, count, params: { name } }] : [];
+  });
+  const unknown = names.length > MAX_NAMES ? `only the first ${MAX_NAMES} queues were read` : null;
+  return { findings: [], notes: notes.flat(), unknown };
 }
 
 async function checkType(name: string, operator: Operator): Promise<Result> {

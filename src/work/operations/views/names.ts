@@ -16,17 +16,16 @@ export function namesOf(kind: "task" | "queue", operator: Operator): Promise<rea
 }
 
 async function readNames(kind: "task" | "queue", { q, call }: Operator): Promise<readonly string[]> {
-  if (kind === "queue") return await q.queueNames(call);
   const first = async (all: AsyncIterable<string>): Promise<string[]> => {
     const names: string[] = [];
     for await (const name of all) if (names.push(name) > MAX_NAMES) break;
     return names;
   };
-  return await first(q.tasks.types(call)).catch(async (error: unknown) => {
+  return await (kind === "queue" ? q.queueNames(call) : first(q.tasks.types(call))).catch(async (error: unknown) => {
     if (!hasCode(error, "PERMISSION_DENIED")) throw error;
-    // The role may still read some types.
+    // The role may still read some of them.
     using ctx = new OperationContext(q.store.clock, call);
-    return await first(readableNames(q.store, "task", ctx));
+    return await first(readableNames(q.store, kind, ctx));
   });
 }
 
