@@ -3,6 +3,7 @@
  * plain data, so that a front end only parses its input and presents the result.
  */
 
+export { type Checkpoints, readCheckpoints, retryFromCheckpoints } from "./operations/checkpoints.ts";
 export {
   asEncrypted,
   decryptBytes,

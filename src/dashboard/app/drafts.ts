@@ -11,7 +11,7 @@ export function draftOf<T>(name: string): T | undefined {
 type SetDraft<T> = (next: T | ((latest: T) => T)) => void;
 
 /**
- * Like `useState`. Call `discard` once the draft is stored.
+ * Like `useState`. Call `discard` once the draft is stored or abandoned.
  * @param isUnsaved whether the browser must ask before it loses the draft
  */
 export function useDraft<T extends object>(
@@ -29,6 +29,7 @@ export function useDraft<T extends object>(
   const discard = (): void => {
     drafts.delete(name);
     askBeforeLeaving(name, false);
+    setDraft(initial());
   };
   return [draft, set, discard];
 }

@@ -32,6 +32,11 @@ export function cut(text: string, maxLength: number): string {
   return text.slice(0, maxLength).replace(/\p{Surrogate}$/u, "");
 }
 
+/** Like `cut`, with a mark if anything is left out. */
+export function shorten(text: string, maxLength: number): string {
+  return text.length > maxLength ? `${cut(text, maxLength)}…` : text;
+}
+
 /** Quotes a name whose spaces a page would not show. */
 export function formatName(name: string): string {
   return /^\s|\s$|\s\s|[^\S ]/.test(name) ? JSON.stringify(name).replaceAll(" ", "\u00a0") : name;

@@ -7,6 +7,7 @@ import { events, refresh } from "./api.ts";
 import { reloadWithoutAsking } from "./leaving.ts";
 import { usePolled } from "./live.ts";
 import { Login } from "./login.tsx";
+import { Session } from "./permissions.ts";
 import { Shell } from "./shell.tsx";
 // Last, because it overrides the rules of the pages.
 import "./phone.css";
@@ -31,7 +32,9 @@ function App(): ReactNode {
   return expired || outage || session.data?.loginRequired ? (
     <Login outage={outage} onLogin={onLogin} />
   ) : (
-    <Shell session={session} />
+    <Session value={session.data}>
+      <Shell session={session} />
+    </Session>
   );
 }
 

@@ -219,7 +219,7 @@ test("the dashboard names buttons that it has", async () => {
   assert.equal(code, "FAILED_PRECONDITION");
   assert.match(message, /use "Keep steps and rerun".*"Retry from here" at the step "ship"/);
   assert.doesNotMatch(message, JAVASCRIPT);
-  const pages = ["task-state.tsx", "task-timeline.tsx", "checkpoint-choices.ts"].map((name) =>
+  const pages = ["task-state.tsx", "task-timeline.tsx", "retry-from.tsx", "checkpoint-choices.tsx"].map((name) =>
     readFileSync(new URL(`../../../src/dashboard/app/pages/work/${name}`, import.meta.url)),
   );
   for (const label of Object.values(BUTTONS))

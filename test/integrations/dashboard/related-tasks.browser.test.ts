@@ -75,15 +75,14 @@ describe("the dashboard's related tasks", { skip: missing(CHROMIUM) }, () => {
     assert.equal((await job.status()).state, "done");
   });
 
-  it("refuses to retry a task whose dependency is still failed", async () => {
+  it("offers no retry of a task whose dependency is still failed", async () => {
     const type = d.q.tasks.define("chain", () => assert.fail("broken"), { attempts: 1 });
     await using _worker = type.start().on("failed", () => undefined);
     const first = await type.submit(null, { id: "extract" });
     await assert.rejects((await type.submit(null, { id: "load", after: [first] })).result());
     await visit("tasks?type=chain&id=load");
-    await button("Retry").press("Enter");
-    await see(/^Retry: .*extract/);
-    assert.equal(await page.getByText("Retried load").count(), 0);
+    await see(/^Retry is not offered: its dependency extract/);
+    assert.equal(await button("Retry").count(), 0);
   });
 
   it("leads from an incident to all its postponed tasks", async () => {

@@ -28,3 +28,11 @@ export function Checkbox({
     </label>
   );
 }
+
+export function DiscardDraft({ onClick }: { onClick: () => void }): ReactNode {
+  return (
+    <button type="button" onClick={onClick}>
+      Discard draft
+    </button>
+  );
+}

@@ -3,6 +3,7 @@ export { ApiError, get, post, send } from "../api.ts";
 export { draftOf, useDraft } from "../drafts.ts";
 export * from "../format.ts";
 export { current, type Live, NOT_LOADED, type Sample, useLive, useSamples } from "../live.ts";
+export { useMayWrite } from "../permissions.ts";
 export { currentParams, href, navigate, useEntryState, useParams } from "../router.ts";
 export { Action, type Change, useReadOnly } from "./action.tsx";
 export * from "./bulk.tsx";

@@ -13,12 +13,14 @@ import {
   post,
   useDraft,
   useLive,
+  useMayWrite,
 } from "../components/index.ts";
 import { ESCAPES, escapedName, typedName } from "./key-names.ts";
 
 type Value = Pick<KeyVersion, "value" | "escaped">;
 
 const ALREADY_STORED = "The key already has this value.";
+const NOT_WRITABLE = "Your role may not write this key.";
 
 async function save(input: Input<"putKey">, onSaved: () => void): Promise<Output<"putKey">> {
   const result = await post("putKey", input);
@@ -65,9 +67,10 @@ export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
   );
   const { name, hasEscapes, ...draft } = form;
   const key = hasEscapes ? name : escapedName(name);
-  const open = (): void => {
+  const [mayCreate, mayComplete] = [useMayWrite("keys", { key }), useMayWrite("keys", { prefix: key })];
+  const leave = (params: Record<string, string>): void => {
     discard();
-    navigate("keys", { key });
+    navigate("keys", params);
   };
   return (
     <FormCard title="Name and content">
@@ -81,6 +84,7 @@ export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
           onChange={({ target }) => setForm({ ...form, name: target.value })}
         />
       </label>
+      {!mayComplete && <Notice tone="warn">{NOT_WRITABLE}</Notice>}
       <Checkbox
         label="The name has escapes"
         checked={hasEscapes}
@@ -91,10 +95,14 @@ export function NewKeyForm({ prefix }: { prefix: string }): ReactNode {
         <Action
           label="Create"
           submits
-          disabled={name === ""}
-          run={() => save({ key, ...draft, revision: 0 }, open)}
+          disabled={name === "" || !mayCreate}
+          whyDisabled={name === "" ? "Enter a key." : NOT_WRITABLE}
+          run={() => save({ key, ...draft, revision: 0 }, () => leave({ key }))}
           done={({ duplicate }) => (duplicate ? ALREADY_STORED : "Key created")}
         />
+        <button type="button" onClick={() => leave({ prefix })}>
+          Cancel
+        </button>
       </div>
     </FormCard>
   );

@@ -6,13 +6,15 @@ import * as is from "../../../shared/arguments/rules.ts";
 import {
   type Affected,
   affectedBy,
+  type Checkpoints,
   type EndingAction,
   type IncidentTasks,
   type ListedIncident,
   listIncidentTasks,
+  readCheckpoints,
 } from "../../../work/operations.ts";
 import { type Query, query } from "../route.ts";
-import { TASK } from "./task-steps.ts";
+import { STEP, type StepReference, TASK } from "./task-steps.ts";
 import { rowsWithSteps, type TaskRows } from "./tasks.ts";
 
 export const getAffectedTasks: Query<{ operation: EndingAction; tasks: readonly TaskReference[] }, Affected> = query(
@@ -21,6 +23,14 @@ export const getAffectedTasks: Query<{ operation: EndingAction; tasks: readonly 
     tasks: required(is.arrayOf(nested<TaskReference>({ ...TASK, [STRICT]: true }))),
   },
   ({ operation, tasks }, context) => affectedBy(operation, tasks, context),
+);
+
+export const getCheckpoints: Query<TaskReference, Checkpoints> = query(TASK, (task, context) =>
+  readCheckpoints(task, undefined, context),
+);
+
+export const getCheckpointsFrom: Query<StepReference, Checkpoints> = query(STEP, ({ type, id, ...from }, context) =>
+  readCheckpoints({ type, id }, from, context),
 );
 
 export const getIncidentTasks: Query<

@@ -1,12 +1,14 @@
 /** Defines the routes that pause and resume task types, and submit or change one task. */
 import { isDeepStrictEqual } from "node:util";
 import { parseInput } from "../../../client/kv/standard-schema.ts";
+import { hasCode } from "../../../errors.ts";
 import type { TaskReference } from "../../../index.ts";
 import { required } from "../../../shared/arguments/check.ts";
 import * as is from "../../../shared/arguments/rules.ts";
+import { retryFromCheckpoints } from "../../../work/operations.ts";
 import { typeToWrite } from "../encryption.ts";
 import { HttpError } from "../http.ts";
-import { type Action, action, IN_THE_WRITE } from "../route.ts";
+import { type Action, action, IN_THE_WRITE, type Query, query } from "../route.ts";
 import {
   ABANDONMENT,
   mayRunAgain,
@@ -42,6 +44,20 @@ export const submitTask: Action<
       return { duplicate: true, warning };
     const problem = `task "${task.id}" already exists with another input or key, and was not changed`;
     throw new HttpError(409, "ALREADY_EXISTS", `${problem}: use another ID for a new task`);
+  },
+);
+
+/** Why the dashboard can give the type no input or message, or null. */
+export const getMissingKeys: Query<{ type: string }, string | null> = query(
+  { type: required(is.text) },
+  async ({ type }, context) => {
+    try {
+      await typeToWrite(type, context);
+      return null;
+    } catch (error) {
+      if (hasCode(error, "ENCRYPTION_KEY_MISSING")) return error.message;
+      throw error;
+    }
   },
 );
 
@@ -82,11 +98,14 @@ export const changeTask: Action<TaskChange, null> = action(
     keepCheckpoint: is.exactBoolean,
   },
   (change, context) => (change.operation === "retry" ? mayRunAgain : taskIsAsShown)(change, context),
-  async (change, { q, call }) => {
+  async (change, context) => {
+    const { q, call } = context;
     const { type, id, state, operation, keepSteps = false, keepCheckpoint } = change;
     const handle = q.tasks.type(type).handle(id);
+    if (operation === "retry" && keepCheckpoint === true)
+      return requireDone(change, await retryFromCheckpoints(change, keepSteps, context));
     if (operation !== "remove") {
-      const choice = operation === "retry" && keepCheckpoint !== undefined && { keepCheckpoint };
+      const choice = operation === "retry" && keepCheckpoint === false && { keepCheckpoint };
       return requireDone(change, await handle[operation]({ ...call, keepSteps, ...choice }));
     }
     const isFinished = state === "done" || state === "failed" || state === "cancelled";

@@ -80,18 +80,19 @@ export function timelineView({ steps = [], pendingMessages = [] }: TaskTimeline,
   };
 }
 
-export const retryTaskFrom: Action<StepReference & Shown & ShownAbandonment, null> = action(
-  { ...STEP, ...SHOWN, ...ABANDONMENT },
-  mayRunAgain,
-  async ({ kind, name, occurrence, ...task }, { q, call }) =>
-    requireDone(
-      task,
-      await q.tasks
-        .type(task.type)
-        .handle(task.id)
-        .retry({ ...call, from: { kind, name, occurrence } }),
-    ),
-);
+export const retryTaskFrom: Action<StepReference & Shown & ShownAbandonment & { keepCheckpoint?: boolean }, null> =
+  action(
+    { ...STEP, ...SHOWN, ...ABANDONMENT, keepCheckpoint: is.exactBoolean },
+    mayRunAgain,
+    async ({ kind, name, occurrence, keepCheckpoint = false, ...task }, { q, call }) =>
+      requireDone(
+        task,
+        await q.tasks
+          .type(task.type)
+          .handle(task.id)
+          .retry({ ...call, from: { kind, name, occurrence }, keepCheckpoint }),
+      ),
+  );
 
 export const getStepResult: Query<StepReference, Payload | null> = query(
   STEP,

@@ -45,5 +45,6 @@ function tasksAhead({ tasks, ahead, isLowerBound }: TaskHold): SentencePart[] {
   const others = ahead - tasks.length;
   if (others > 0)
     items.push(`${isLowerBound ? "at least " : ""}${others} ${tasks.length > 0 ? "more" : "of its type"}`);
+  else if (isLowerBound && tasks.length > 0) items.push("possibly others");
   return items.flatMap((item, at) => (at === 0 ? [item] : [at === items.length - 1 ? " and " : ", ", item]));
 }

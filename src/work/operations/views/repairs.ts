@@ -1,10 +1,19 @@
-/** Finds out which actions a failed task accepts, so that a front end offers none that its stored steps rule out. */
+/** Finds out which actions a failed task accepts, so that a front end offers none that would be refused. */
 
 import { hasCode, OperationContext } from "../../../client/context/operation-context.ts";
+import { readKeys } from "../../../client/kv/multi-read.ts";
 import type { TaskSummary } from "../../tasks/admin/listing/list.ts";
 import { whyRetryIsAbandoned } from "../../tasks/admin/repair/abandoned-children.ts";
 import { mayHaveCompensated } from "../../tasks/admin/repair/cancel-failed.ts";
-import { type FailedSteps, readFailed, readFailedSteps } from "../../tasks/admin/repair/failed-task.ts";
+import { refuseIfDependencyFailed } from "../../tasks/admin/repair/failed-dependencies.ts";
+import {
+  type FailedSteps,
+  type FailedTask,
+  readFailed,
+  readFailedSteps,
+} from "../../tasks/admin/repair/failed-task.ts";
+import { retakeKey } from "../../tasks/admin/repair/retake-key.ts";
+import { requireChildren } from "../../tasks/admin/repair/retried-children.ts";
 import { prepareRetry } from "../../tasks/admin/repair/retry-plan.ts";
 import { refusePlainRetry } from "../../tasks/admin/repair/retry-refusals.ts";
 import { messageIn, type Wording } from "../../tasks/format/advice.ts";
@@ -12,6 +21,8 @@ import { decodeCleanups } from "../../tasks/format/steps/cleanup-marker.ts";
 import { hasCalls } from "../../tasks/format/steps/step-archive.ts";
 import { PATHS } from "../../tasks/format/steps/step-format.ts";
 import type { TaskReference } from "../../tasks/format/task/record.ts";
+import { decodeMarker } from "../../tasks/format/unique-marker.ts";
+import type { TaskTypeContext } from "../../tasks/store/type-context.ts";
 import type { Operator } from "../operator.ts";
 
 /** `retryFrom` includes a rewind. */
@@ -25,9 +36,18 @@ export interface Repairs {
   readonly refusal?: string;
 }
 
+/** Another task that keeps a failed one from running again, whatever its steps accept. */
+export interface Obstacle {
+  readonly reason: string;
+  /** The task that has its unique key now. It is unknown once that task has ended. */
+  readonly successor?: TaskReference;
+}
+
 export interface Repairable {
   /** Absent if the task has not failed, or its steps were not read. */
   readonly repairs?: Repairs;
+  /** A bulk retry still tries the task, because it retries a failed dependency first. */
+  readonly obstacle?: Obstacle;
   /** Set if a retry without `from` must say whether it keeps the task's checkpoint. */
   readonly hasCheckpoint?: true;
   /** Why its parent has no use for a retry. A bulk retry skips such a child, and any other must be confirmed. */
@@ -57,8 +77,10 @@ export async function repairsOf(
     if (isCancelled) return { repairs: { accepted: ["retry"], hasCleanups: true } };
     const steps = stepBytes > maxStepBytes ? null : await readFailedSteps(typeContext, task, ctx);
     const abandoned = await whyRetryIsAbandoned(typeContext, task, ctx);
+    const obstacle = await obstacleOf(typeContext, task, say, ctx);
     return {
-      ...(steps && { repairs: repairsFor(id, steps, say) }),
+      ...(steps && { repairs: await repairsFor(typeContext, id, steps, say, ctx) }),
+      ...(obstacle && { obstacle }),
       ...(hasCheckpoint && { hasCheckpoint }),
       ...(abandoned !== null && { abandoned }),
     };
@@ -77,12 +99,40 @@ export async function readAbandonment({ type, id }: TaskReference, { q, call }: 
   return (typeof task === "string" ? null : await whyRetryIsAbandoned(typeContext, task, ctx)) ?? undefined;
 }
 
-function repairsFor(id: string, { data, late }: FailedSteps, say: Wording): Repairs {
+async function obstacleOf(
+  typeContext: TaskTypeContext,
+  task: FailedTask,
+  say: Wording,
+  ctx: OperationContext,
+): Promise<Obstacle | undefined> {
+  try {
+    await retakeKey(typeContext, task, ctx);
+    await refuseIfDependencyFailed(typeContext, task, ctx);
+    return undefined;
+  } catch (error) {
+    if (!hasCode(error, "FAILED_PRECONDITION")) throw error;
+    const { store, keys, type } = typeContext;
+    const { unique } = task.history;
+    const [marker] = (await readKeys(store, unique ? [keys.uniqueMarker(unique.name)] : [], ctx)).values();
+    const id = decodeMarker(marker)?.id;
+    const reason = messageIn(say, error).replace(`the task ${task.id} was not retried: `, "");
+    return { reason, ...(id !== undefined && { successor: { type, id } }) };
+  }
+}
+
+async function repairsFor(
+  typeContext: TaskTypeContext,
+  id: string,
+  { data, late }: FailedSteps,
+  say: Wording,
+  ctx: OperationContext,
+): Promise<Repairs> {
   const accepted: Repair[] = ["retryFrom", mayHaveCompensated(id, data) ? "cancelKeepingSteps" : "cancel"];
   const hasCleanups = decodeCleanups(data.get(PATHS.cleanups)).count > 0;
   try {
-    const { laterSteps } = prepareRetry(id, new Map(data), undefined, { late });
-    // A failed child may need it. The children are not read here.
+    const { laterSteps, required } = prepareRetry(id, new Map(data), undefined, { late });
+    await requireChildren(typeContext, id, required, ctx);
+    // A failed child may need it. Its steps are not read here.
     if (laterSteps !== null || hasCalls(data)) accepted.push("keepSteps");
     if (laterSteps !== null) refusePlainRetry(id, laterSteps);
     return { accepted: [...accepted, "retry"], hasCleanups };

@@ -27,6 +27,8 @@ interface KeyPause {
 export interface Explanation extends StepAttempts, KeyPause, Repairable {
   /** The store's revision when the task was read. */
   readonly asOf: number;
+  /** The name of a failed task's last `settled()` that has counted failed members. A list leaves it out. */
+  readonly settledWithFailures?: string;
 }
 
 type Task = Pick<TaskSummary, "type" | "id" | "stage" | "key">;
@@ -54,6 +56,7 @@ export async function explainTask(
     ...(await stepAttempts(task, waits, operator)),
     ...(await membership(task, operator)),
     ...(details.follower && (await isAbsent(details.follower, operator)) && { lacksFollower: true }),
+    ...settledWithFailures(details),
     ...(await repairsOf({ ...task, state: details.state }, operator, say)),
   };
 }
@@ -97,6 +100,12 @@ export async function hasMessage(
 ): Promise<boolean> {
   const { keys } = q.tasks.type(type).childType.typeContext;
   return (await readKeys(q.store, [keys.steps(id) + PATHS.messageId(messageId)], call)).size > 0;
+}
+
+function settledWithFailures({ state, steps = [] }: TaskDetails<unknown>): Pick<Explanation, "settledWithFailures"> {
+  // A call without a child is a group's `settled()`.
+  const step = steps.findLast(({ kind, child, result }) => kind === "call" && !child && Object(result).failed > 0);
+  return state === "failed" && step !== undefined ? { settledWithFailures: step.name } : {};
 }
 
 async function membership({ type, id }: TaskReference, { q, call }: Operator): Promise<Membership> {

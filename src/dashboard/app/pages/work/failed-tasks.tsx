@@ -3,7 +3,7 @@ import type { ReactNode } from "react";
 import { Action, type Change, Notice, quoted } from "../../components/index.ts";
 import { describeAffected } from "./affected-tasks.ts";
 import type { BulkWork } from "./bulk-work.tsx";
-import { CHECKPOINTS_OF_TASKS, keepsCheckpoint } from "./checkpoint-choices.ts";
+import { CHECKPOINTS_OF_TASKS, keepsCheckpoint } from "./checkpoint-choices.tsx";
 import { KEEP_STEPS } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
 import { SKIPS_ABANDONED } from "./task-batches.ts";

@@ -9,7 +9,6 @@ import {
   type Change,
   Code,
   type Column,
-  cut,
   Empty,
   formatBounded,
   formatBytes,
@@ -25,6 +24,7 @@ import {
   type Paging,
   quoted,
   Search,
+  shorten,
   Table,
   useParams,
   useSamples,
@@ -153,7 +153,7 @@ export async function unknownNameNote(kind: "task" | "queue", name: string): Pro
 export function PayloadView({ payload: { text, format, size, truncated } }: { payload: Payload }): ReactNode {
   return (
     <>
-      <Code>{text}</Code>
+      <Code>{truncated ? `${text}…` : text}</Code>
       <small className="muted">
         {formatBytes(size)}
         {format === "hex" && ", binary, shown as hex"}
@@ -168,7 +168,7 @@ export function PayloadCell({ payload }: { payload: Payload | null }): ReactNode
   if (payload === null) return <span className="muted">–</span>;
   return (
     <details className="payload">
-      <summary className="mono">{cut(payload.text, 80) || "(empty)"}</summary>
+      <summary className="mono">{shorten(payload.text, 80) || "(empty)"}</summary>
       <PayloadView payload={payload} />
     </details>
   );

@@ -15,6 +15,7 @@ import {
   navigate,
   Page,
   post,
+  quoted,
   Time,
   useEntryState,
   useLive,
@@ -80,7 +81,7 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
                 This task has been replaced, and is being cancelled. Its successor starts once its cleanups have ended.
               </Notice>
             )}
-            {task.repairs?.refusal && <Notice>Retry is not offered: {task.repairs.refusal}.</Notice>}
+            <RetryNotice task={task} />
             <div className="columns">
               <Summary type={type} task={task} />
               <Card title="Input" padded>
@@ -120,6 +121,29 @@ export function TaskDetails({ type, id }: TaskReference): ReactNode {
         )}
       </Loaded>
     </Page>
+  );
+}
+
+function RetryNotice({ task: { obstacle, repairs, settledWithFailures } }: { task: TaskView }): ReactNode {
+  const refusal = obstacle?.reason ?? repairs?.refusal;
+  if (refusal !== undefined)
+    return (
+      <Notice>
+        Retry is not offered: {refusal}.
+        {obstacle?.successor && (
+          <div>
+            Its unique key now belongs to <TaskLink task={obstacle.successor} />.
+          </div>
+        )}
+      </Notice>
+    );
+  return (
+    settledWithFailures !== undefined && (
+      <Notice>
+        The step {quoted(settledWithFailures)} has counted failed members, and a plain retry gets that count again. If
+        it has failed the task, retry the members, and then use "Retry from here" at that step.
+      </Notice>
+    )
   );
 }
 

@@ -1,5 +1,5 @@
 /** A task type's largest backlogs by key, and the form that changes a key's limits. */
-import { type ReactNode, useState } from "react";
+import { type ReactNode } from "react";
 import type { KeyOverride } from "../../../../index.ts";
 import type { TaskKeyRow } from "../../../server/routes/task-keys.ts";
 import {
@@ -7,6 +7,7 @@ import {
   Badge,
   Card,
   type Change,
+  DiscardDraft,
   Empty,
   FormCard,
   formatCount,
@@ -21,6 +22,7 @@ import {
   quoted,
   Table,
   Tabs,
+  useDraft,
   useLive,
   usePager,
   useParams,
@@ -56,7 +58,7 @@ export function TaskKeysPage({ type }: { type: string }): ReactNode {
         { label: type, href: href("tasks", { type }) },
       ]}
     >
-      {!readOnly && <LimitsForm type={type} />}
+      {!readOnly && <LimitsForm key={type} type={type} />}
       <Tabs label="List" tabs={tabs} />
       <Card title={overridden ? "Overrides" : "Largest backlogs"}>
         <Loaded live={live}>
@@ -153,7 +155,11 @@ async function lookUp(
 }
 
 function LimitsForm({ type }: { type: string }): ReactNode {
-  const [draft, setDraft] = useState(BLANK);
+  const [draft, setDraft, discard] = useDraft(
+    `limits ${type}`,
+    () => BLANK,
+    (fields) => Object.values(fields).some((text) => text !== ""),
+  );
   const { key, concurrency, limit, seconds, until } = draft;
   const field = (name: keyof Draft, label: string, kind = "text"): ReactNode => (
     <label>
@@ -178,7 +184,7 @@ function LimitsForm({ type }: { type: string }): ReactNode {
     const { shown, doubts } = await lookUp(type, key, changes);
     return {
       confirm: doubts === "" ? undefined : `${doubts}Change its limits anyway?`,
-      run: () => post("setTaskKeyLimits", { type, key, ...changes, shown }).then(() => setDraft(BLANK)),
+      run: () => post("setTaskKeyLimits", { type, key, ...changes, shown }).then(discard),
       done: `Changed the limits of ${formatName(key)}`,
     };
   };
@@ -204,6 +210,7 @@ function LimitsForm({ type }: { type: string }): ReactNode {
           prepare={apply}
         />
         <Action label="Pause until resumed" disabled={key === ""} whyDisabled="Enter a key." prepare={pause} />
+        <DiscardDraft onClick={discard} />
         <span className="muted">Empty fields stay as they are.</span>
       </div>
     </FormCard>

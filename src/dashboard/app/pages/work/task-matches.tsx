@@ -6,7 +6,7 @@ import { messageOf } from "../../api.ts";
 import { Action, type Change, Notice } from "../../components/index.ts";
 import { describeAffected } from "./affected-tasks.ts";
 import { useBulkWork } from "./bulk-work.tsx";
-import { CHECKPOINTS_OF_TASKS, keepsCheckpoint } from "./checkpoint-choices.ts";
+import { CHECKPOINTS_OF_TASKS, keepsCheckpoint } from "./checkpoint-choices.tsx";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { plural } from "./parts.tsx";
 import { type Filter, type Match, SKIPS_ABANDONED } from "./task-batches.ts";

@@ -7,6 +7,7 @@ import {
   type ApiError,
   Card,
   type Column,
+  DiscardDraft,
   FormCard,
   formatCount,
   Notice,
@@ -19,6 +20,7 @@ import {
 } from "../../components/index.ts";
 import { Reason } from "./parts.tsx";
 import { isFinished } from "./task-state.tsx";
+import { useWriteRefusal } from "./write-refusal.ts";
 
 interface Draft {
   /** Undefined while it follows the task's wait. It is fixed on the first edit, so that polling cannot change it. */
@@ -64,7 +66,8 @@ export function MessageForm({
   /** How often the user has asked for the form. */
   requests: number;
 }): ReactNode {
-  const [draft, setDraft] = useDraft(JSON.stringify(["message", task.type, task.id]), blankDraft, isUnsent);
+  const [draft, setDraft, discard] = useDraft(JSON.stringify(["message", task.type, task.id]), blankDraft, isUnsent);
+  const refusal = useWriteRefusal(task.type);
   const namesId = useId();
   const nameInput = useRef<HTMLInputElement>(null);
   useEffect(() => {
@@ -115,6 +118,7 @@ export function MessageForm({
   };
   return (
     <FormCard title="Send a message">
+      {refusal && <Notice tone="warn">{refusal}</Notice>}
       {isUnexpected && <Notice tone="warn">{mismatch} The message stays pending until the task asks for it.</Notice>}
       {!isOpen && <Notice tone="warn">The task is {state}, so it can receive no message.</Notice>}
       <div className="columns">
@@ -153,7 +157,7 @@ export function MessageForm({
           label="Send"
           submits
           confirm={doubt ? `${doubt} Send it anyway?` : undefined}
-          disabled={!isOpen || name === "" || messageId === ""}
+          disabled={!isOpen || name === "" || messageId === "" || refusal !== undefined}
           run={send}
           done={({ duplicate, warning }) =>
             duplicate
@@ -161,6 +165,7 @@ export function MessageForm({
               : `Sent ${name}${warning === null ? "" : `, but ${warning}`}`
           }
         />
+        {draft.name !== undefined && !isSent && <DiscardDraft onClick={discard} />}
         {isSent && (
           <>
             <button type="button" onClick={() => setDraft(blankDraft())}>

@@ -10,6 +10,11 @@ export function accepts({ state, repairs }: Task, repair: Repair): boolean {
   return state === "failed" && (repairs?.accepted.includes(repair) ?? true);
 }
 
+/** Whether the task accepts a way to run again, and no other task prevents that. */
+export function canRun(task: Task, repair: "retry" | "keepSteps" | "retryFrom"): boolean {
+  return accepts(task, repair) && task.obstacle === undefined;
+}
+
 /** For tasks whose steps were not read. */
 export const MAY_SKIP_CLEANUPS = "No cleanup steps run. If a task has any, cancel it instead.";
 

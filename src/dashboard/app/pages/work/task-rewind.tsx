@@ -1,6 +1,7 @@
 /** The dialog that shows the dry run of a rewind, and then performs it. */
 import { type ReactNode, useEffect, useRef, useState } from "react";
 import type { TaskRewindResult } from "../../../../index.ts";
+import type { Checkpoints } from "../../../../work/operations.ts";
 import type { RewindPreview } from "../../../server/routes/task-rewind.ts";
 import type { StepReference } from "../../../server/routes/task-steps.ts";
 import { describeFailure } from "../../api.ts";
@@ -17,6 +18,7 @@ import {
   Notice,
   post,
 } from "../../components/index.ts";
+import { RestartedDescendants } from "./checkpoint-choices.tsx";
 import { newId } from "./task-messages.tsx";
 import { abandonment } from "./task-repairs.ts";
 
@@ -57,10 +59,12 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
   const input = { ...step, rewindId, includeFailed: true, messages: messages ?? "discard" };
   // It is not polled: the list must not change between reading it and confirming it.
   const [preview, setPreview] = useState<Live<RewindPreview>>(NOT_LOADED);
+  const [checkpoints, setCheckpoints] = useState<Checkpoints>();
   const loadPreview = (): void => {
     setPreview(NOT_LOADED);
-    get("previewRewind", input).then(
-      (data) => {
+    Promise.all([get("previewRewind", input), get("getCheckpointsFrom", step)]).then(
+      ([data, found]) => {
+        setCheckpoints(found);
         // The choice was made for other messages.
         if (preview.data && messagesOf(preview.data) !== messagesOf(data)) setMessages(undefined);
         setPreview({ data, receivedAt: Date.now() });
@@ -103,6 +107,8 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
           ? "If a step in another branch has failed the task, it runs again with its old key."
           : "A running attempt is aborted."}
         {preview.data && abandonment(preview.data)}
+        {checkpoints && lostCheckpoint(checkpoints, hasTaskFailed)}
+        {checkpoints && <RestartedDescendants {...checkpoints} />}
       </p>
       <Loaded live={preview}>{({ expected }) => <DryRun result={expected} />}</Loaded>
       {preview.error && (
@@ -152,6 +158,12 @@ export function RewindDialog({ step, hasStepFailed, hasTaskFailed, onClose }: Re
       </div>
     </dialog>
   );
+}
+
+function lostCheckpoint({ hasOwn }: Checkpoints, hasTaskFailed: boolean): string {
+  if (!hasOwn) return hasTaskFailed ? "" : " A checkpoint that the task saves meanwhile is deleted.";
+  const alternative = hasTaskFailed ? ' To keep it, use "Retry from here".' : "";
+  return `\n\nThe task's checkpoint is deleted, and the work before it runs again.${alternative}`;
 }
 
 function messagesOf({ expected }: RewindPreview): string {

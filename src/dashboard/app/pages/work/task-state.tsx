@@ -4,11 +4,11 @@ import type { ReactNode } from "react";
 import type { TaskHolder, TaskStage, TaskState, TaskWait } from "../../../../index.ts";
 import type { Repairable } from "../../../../work/operations.ts";
 import type { ShownTask } from "../../../server/routes/as-shown.ts";
-import { Action, Badge, type Change, href, post, Time, type Tone } from "../../components/index.ts";
+import { Action, Badge, type Change, get, href, post, Time, type Tone, useMayWrite } from "../../components/index.ts";
 import { describeAffected } from "./affected-tasks.ts";
-import { CHECKPOINT_OF_TASK, keepsCheckpoint } from "./checkpoint-choices.ts";
+import { choiceFor, DescendantCheckpoints, keepsCheckpoint } from "./checkpoint-choices.tsx";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
-import { abandonment, accepts, skippedCleanups } from "./task-repairs.ts";
+import { abandonment, accepts, canRun, skippedCleanups } from "./task-repairs.ts";
 import { mayHaveStepBackoff } from "./task-waits.tsx";
 
 export const STATES: readonly { state: TaskState; label: string; tone: Tone }[] = [
@@ -74,26 +74,37 @@ export function TaskActions({
   task: ShownTask & Repairable & { stage?: TaskStage | undefined; waitingFor?: readonly TaskWait[] | undefined };
   onRemoved?: () => void;
 }): ReactNode {
-  const { id, state, stage, abandoned, hasCheckpoint } = task;
+  // A search lists the tasks of several types.
+  if (!useMayWrite("tasks", { type: task.type })) return null;
+  const { type, id, state, stage, abandoned, hasCheckpoint } = task;
   const change = (
     operation: "retry" | "remove" | "cancel",
     keepSteps = false,
     keepCheckpoint?: boolean,
   ): Promise<null> => post("changeTask", { ...asShown(task), operation, keepSteps, keepCheckpoint, abandoned });
-  const retry = (keepSteps: boolean): Change<null> => ({
-    confirm:
-      keepSteps || hasCheckpoint || abandoned !== undefined
-        ? `Run task "${id}" again?${keepSteps ? ` ${KEEP_STEPS}` : ""}${abandonment(task)}`
-        : undefined,
-    choice: hasCheckpoint && CHECKPOINT_OF_TASK,
-    run: (chosen) => change("retry", keepSteps, keepsCheckpoint(chosen)),
-    done: `Retried ${id}`,
-  });
+  const retry = async (keepSteps: boolean): Promise<Change<null>> => {
+    const checkpoints = await get("getCheckpoints", { type, id });
+    const choice = choiceFor(checkpoints);
+    const question = (
+      <>
+        Run task "{id}" again?{keepSteps && ` ${KEEP_STEPS}`}
+        {abandonment(task)}
+        <DescendantCheckpoints {...checkpoints} />
+      </>
+    );
+    return {
+      confirm: keepSteps || choice !== undefined || abandoned !== undefined ? question : undefined,
+      choice,
+      run: (chosen) => change("retry", keepSteps, keepsCheckpoint(chosen)),
+      done: `Retried ${id}`,
+    };
+  };
+  const lostCheckpoint = hasCheckpoint ? " Its checkpoint is deleted." : "";
   const cancel = (
     <Action
       label="Cancel task"
       danger
-      confirm={`Cancel task "${id}"${task.repairs?.hasCleanups ? " and run its cleanup steps" : ""}? A cancelled task cannot be retried.`}
+      confirm={`Cancel task "${id}"${task.repairs?.hasCleanups ? " and run its cleanup steps" : ""}? A cancelled task cannot be retried.${lostCheckpoint}`}
       consequences={() => describeAffected("cancel", [task])}
       run={() => change("cancel")}
       done={`Requested cancellation of ${id}`}
@@ -123,14 +134,14 @@ export function TaskActions({
     );
   return (
     <div className="row">
-      {accepts(task, "retry") && <Action label="Retry" {...retry(false)} />}
-      {accepts(task, "keepSteps") && <Action label="Keep steps and rerun" {...retry(true)} />}
+      {canRun(task, "retry") && <Action label="Retry" prepare={() => retry(false)} />}
+      {canRun(task, "keepSteps") && <Action label="Keep steps and rerun" prepare={() => retry(true)} />}
       {accepts(task, "cancel") && cancel}
       {accepts(task, "cancelKeepingSteps") && (
         <Action
           label="Keep steps and cancel"
           danger
-          confirm={`Cancel task "${id}"? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.`}
+          confirm={`Cancel task "${id}"? ${KEEP_STEPS_AND_CANCEL} A cancelled task cannot be retried.${lostCheckpoint}`}
           consequences={() => describeAffected("cancel", [task])}
           run={() => change("cancel", true)}
           done={`Requested cancellation of ${id}`}
@@ -139,7 +150,7 @@ export function TaskActions({
       <Action
         label="Remove"
         danger
-        confirm={`Delete task "${id}" with its input, result and errors? Its ID can then be submitted again. This cannot be undone.${skippedCleanups([task])}`}
+        confirm={`Delete task "${id}" with its input, result and errors?${lostCheckpoint} Its ID can then be submitted again. This cannot be undone.${skippedCleanups([task])}`}
         consequences={() => describeAffected("remove", [task])}
         run={() => change("remove").then(onRemoved)}
         done={`Removed ${id}`}

@@ -3,6 +3,7 @@ import { type ChangeEvent, type ReactNode } from "react";
 import {
   Action,
   type Change,
+  DiscardDraft,
   FormCard,
   href,
   Notice,
@@ -15,6 +16,7 @@ import {
 } from "../../components/index.ts";
 import { unknownNameNote } from "./parts.tsx";
 import { newId } from "./task-messages.tsx";
+import { useWriteRefusal } from "./write-refusal.ts";
 
 export function SubmitButton({ type }: { type?: string }): ReactNode {
   if (useReadOnly()) return null;
@@ -34,6 +36,7 @@ export function SubmitPage({ type: given = "" }: { type: string | undefined }): 
   );
   const readOnly = useReadOnly();
   const { type, id, key, delay, input } = draft;
+  const refusal = useWriteRefusal(type);
   const field = (name: keyof typeof draft) => ({
     className: "mono",
     spellCheck: false,
@@ -68,6 +71,7 @@ export function SubmitPage({ type: given = "" }: { type: string | undefined }): 
         <Notice>You may not submit tasks here.</Notice>
       ) : (
         <FormCard title="New task">
+          {refusal && <Notice tone="warn">{refusal}</Notice>}
           <div className="columns">
             <label>
               Type
@@ -91,7 +95,13 @@ export function SubmitPage({ type: given = "" }: { type: string | undefined }): 
             <textarea rows={8} {...field("input")} />
           </label>
           <div className="row">
-            <Action label="Submit" submits disabled={type === "" || id === ""} prepare={submit} />
+            <Action
+              label="Submit"
+              submits
+              disabled={type === "" || id === "" || refusal !== undefined}
+              prepare={submit}
+            />
+            <DiscardDraft onClick={discard} />
           </div>
         </FormCard>
       )}

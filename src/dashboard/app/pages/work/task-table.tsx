@@ -15,7 +15,7 @@ import {
   Time,
 } from "../../components/index.ts";
 import { describeAffected } from "./affected-tasks.ts";
-import { CHECKPOINTS_OF_TASKS, keepsCheckpoint } from "./checkpoint-choices.ts";
+import { CHECKPOINTS_OF_TASKS, keepsCheckpoint } from "./checkpoint-choices.tsx";
 import { KEEP_STEPS, KEEP_STEPS_AND_CANCEL } from "./keep-steps.ts";
 import { OneLine, plural, Reason } from "./parts.tsx";
 import { changeAll, SKIPS_ABANDONED } from "./task-batches.ts";
@@ -111,7 +111,7 @@ export function TaskTable({
       columns={[
         {
           header: "Task",
-          cell: ({ type, id, key, labels, input, reason, postponed }) => (
+          cell: ({ type, id, key, labels, input, reason, postponed, obstacle }) => (
             <div className="task-cell">
               <a className="mono" href={href("tasks", { type, id })}>
                 {formatName(id)}
@@ -122,6 +122,7 @@ export function TaskTable({
               {input !== null && <OneLine text={input} />}
               {postponed && <Reason text={`Postponed (${postponed.code}): ${postponed.message}`} bad />}
               {reason !== undefined && <Reason text={reason} bad />}
+              {obstacle && <Reason text={`Retry is not offered: ${obstacle.reason}.`} />}
             </div>
           ),
         },

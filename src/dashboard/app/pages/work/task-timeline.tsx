@@ -1,11 +1,9 @@
 /** The timeline of a task's steps, one page at a time. */
 import { type ReactNode, useState } from "react";
 import type { TaskReference } from "../../../../index.ts";
-import type { ShownAbandonment, ShownTask } from "../../../server/routes/as-shown.ts";
 import type { TaskView } from "../../../server/routes/task-details.ts";
 import type { StepFilter, StepReference, StepRow } from "../../../server/routes/task-steps.ts";
 import {
-  Action,
   Badge,
   Card,
   type Column,
@@ -13,7 +11,6 @@ import {
   formatBytes,
   formatCount,
   formatDuration,
-  post,
   Search,
   Table,
   Time,
@@ -23,8 +20,9 @@ import {
 import { ErrorChain } from "./error-chain.tsx";
 import { PayloadCell, plural } from "./parts.tsx";
 import { PastRewinds } from "./past-rewinds.tsx";
+import { RetryFrom } from "./retry-from.tsx";
 import { LargeResult } from "./step-result.tsx";
-import { abandonment, accepts } from "./task-repairs.ts";
+import { canRun } from "./task-repairs.ts";
 import { RewindDialog } from "./task-rewind.tsx";
 import { asShown, isFinished } from "./task-state.tsx";
 import { TaskLink } from "./task-waits.tsx";
@@ -62,7 +60,7 @@ interface TimelineProps {
 export function Timeline(props: TimelineProps): ReactNode {
   const { task, view, filter, onFilter } = props;
   const readOnly = useReadOnly();
-  const canRetry = !readOnly && accepts(view, "retryFrom");
+  const canRetry = !readOnly && canRun(view, "retryFrom");
   const [rewindTo, setRewindTo] = useState<StepRow>();
   const referTo = ({ kind, name, occurrence }: StepRow): StepReference => ({ ...task, kind, name, occurrence });
   const endOf = (step: StepRow): number =>
@@ -199,33 +197,6 @@ function Outcome({ step: { result, error } }: { step: StepRow }): ReactNode {
       <summary>{error.message || error.name}</summary>
       <ErrorChain error={error} />
     </details>
-  );
-}
-
-function RetryFrom({
-  task,
-  step: { kind, name, occurrence, state },
-}: {
-  task: ShownTask & ShownAbandonment;
-  step: StepRow;
-}): ReactNode {
-  const retry = (): Promise<null> => post("retryTaskFrom", { ...task, kind, name, occurrence });
-  return (
-    <Action
-      label="Retry from here"
-      confirm={
-        <>
-          Retry from the {kind} "<bdi>{name}</bdi>"{occurrence > 1 && ` #${occurrence}`}?{" "}
-          {state === "failed"
-            ? "It runs again, and keeps its idempotency key. The later steps"
-            : "It and the later steps"}{" "}
-          lose their results and run again with new idempotency keys, so their side effects happen again.
-          {abandonment(task)}
-        </>
-      }
-      run={retry}
-      done={`Retried ${task.id}`}
-    />
   );
 }
 
