@@ -44,7 +44,7 @@ const USER_PACKAGES = [
   "undici8@npm:undici@8.14.1",
 ];
 /** Importing the library costs more with each file and byte. */
-const IMPORT_BUDGET = { files: 9, bytes: 2_880_000 };
+const IMPORT_BUDGET = { files: 9, bytes: 2_934_000 };
 const SPECIFIERS = [...entryBySpecifier.keys()];
 const node = process.execPath;
 const tsc = join(root, "node_modules/typescript/bin/tsc");

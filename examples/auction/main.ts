@@ -31,7 +31,7 @@ Open the auction in a browser, bid, and kill any of its processes. Ctrl-C stops 
 `);
 
 if (isChecked) {
-  await until("a payment across stores", async () => (await system.lots()).values().some(isPaidAcrossStores));
+  await until("a payment across stores", async () => [...(await system.lots()).values()].some(isPaidAcrossStores));
   const waits = faults
     ? await injectFaults(system, traffic, seconds ?? 30, undefined)
     : await sleep(1_000 * (seconds ?? 0), []);

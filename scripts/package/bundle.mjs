@@ -102,6 +102,8 @@ async function compile(entries, plugins, output) {
     plugins: [lazyBuiltins(), ...plugins],
     preserveEntrySignatures: "allow-extension",
     checks: { pluginTimings: false },
+    // Leaves out the comment with each module's path, which every import would read.
+    experimental: { attachDebugInfo: "none" },
     // Compiles `using`. Browsers need that for quorate/core, and an old Node must parse a file to reach NODE_CHECK.
     transform: { target: "es2024", define: { BUILT_VERSION: JSON.stringify(manifest.version) } },
     write: output.dir !== undefined,

@@ -1,6 +1,7 @@
 /** Every process runs all of this. None owns a lot or a wallet, and none talks to another. */
 import { hasCode, type Quorate, storeParticipant } from "quorate";
 import { z } from "zod";
+import { streamOf } from "../../methods/support/stream.ts";
 import { Bid, type Lot, Offer, OPENING_BALANCE, type Sale, STORE_OF } from "./model.ts";
 
 /** Starts the workers, and returns the HTTP API. `east` has the lots and half of the wallets. */
@@ -62,7 +63,7 @@ export function startAuction(east: Quorate, west: Quorate, via: string): (reques
     const [, key, bids] = /^\/lots\/([\w-]{1,64})(\/bids)?$/.exec(pathname) ?? [];
     if (key === undefined) return refuse(404, "use /lots/LOT or /lots/LOT/bids");
     const headers = { "content-type": "text/event-stream" };
-    if (method === "GET") return new Response(ReadableStream.from(events(key, signal)), { headers });
+    if (method === "GET") return new Response(streamOf(events(key, signal)), { headers });
     if (method !== "PUT") return refuse(405, "use GET or PUT");
     const fields = Object.fromEntries(searchParams);
     if (bids === undefined) return Response.json(await lots.get(key, { callId: "open" }).open(Offer.parse(fields)));

@@ -1,5 +1,6 @@
 /** The page's address. Like a load balancer, it passes `/NAME/lots/…` to the server of that name. */
 import { file, servePage } from "../../methods/support/site.ts";
+import { streamOf } from "../../methods/support/stream.ts";
 import { STORE_OF } from "../app/model.ts";
 import type { System } from "./system.ts";
 import type { Traffic } from "./traffic.ts";
@@ -26,7 +27,7 @@ export function startSite(system: System, traffic: Traffic): Promise<string> {
     if (server === undefined) return Response.json({ error: "use /SERVER/lots/LOT" }, { status: 404 });
     const { body, status, headers } = await fetch(`${server}/${path.join("/")}${search}`, { method, signal });
     const type = { "content-type": headers.get("content-type") ?? "" };
-    return new Response(body && ReadableStream.from(untilBroken(body)), { status, headers: type });
+    return new Response(body && streamOf(untilBroken(body)), { status, headers: type });
   }
 
   const routes = {

@@ -29,7 +29,7 @@ export function verifyLot(key: string, { bids, closesAt, status }: Lot, receipts
 
 export function verifyWallets(lots: readonly Lot[], balances: ReadonlyMap<string, number>): void {
   const users = Object.keys(STORE_OF);
-  const total = balances.values().reduce((sum, balance) => sum + balance, 0);
+  const total = [...balances.values()].reduce((sum, balance) => sum + balance, 0);
   checkEqual("the total", total, users.length * OPENING_BALANCE);
   // A payment that was made twice keeps the total, but not these sums.
   for (const user of users) {
