@@ -19,7 +19,7 @@ test("a failing service is not shown as healthy, and refusals are text", { skip:
   await q.kv.put(`${auditKeyAt(Date.now())}-1`, JSON.stringify(Array(3).fill({ ...entry, ...texts })));
 
   const { page, problems } = await openPage(browser, url);
-  await page.getByText(/Participant west .* the database is read-only\. First seen at \d\d:\d\d:\d\d/).waitFor();
+  await page.getByText(/Participant west .* First seen at \d\d:\d\d:\d\d.*Cause: the database is read-only/).waitFor();
   await page.getByRole("row", { name: "west Failing transactions 1 of 1" }).waitFor();
   assert.equal(await page.getByRole("group", { name: "Transactions" }).locator("[data-tone]").count(), 0);
   await page.goto(`${url}#/services`);
@@ -34,5 +34,12 @@ test("a failing service is not shown as healthy, and refusals are text", { skip:
     .getByRole("row", { name: `3 ${refusal}` })
     .filter({ hasText: "eastOK" })
     .waitFor();
+
+  const long = { ...entry, ...texts, refused: { east: "the balance is too low, ".repeat(20) } };
+  await q.kv.put(`${auditKeyAt(Date.now())}-2`, JSON.stringify([long]));
+  const participants = page.getByRole("table", { name: "Participants" });
+  await participants.getByText(/^the balance is too low.*…$/).waitFor();
+  const { width } = await participants.getByText("the database is read-only").boundingBox();
+  assert.ok(width > 150, `a long refusal leaves ${width} px for the latest error`);
   assert.deepEqual(problems, []);
 });
