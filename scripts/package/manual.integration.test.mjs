@@ -22,7 +22,10 @@ const FILES = {
   "scripts/setup.mjs": "await import(new URL(`../${process.argv[3]}`, import.meta.url));",
   "scripts/build.mjs": "",
 };
-const COPIED = ["prepare", ...["finish", "manual", "project", "refuse-publish"].map((name) => `package/${name}`)];
+const COPIED = [
+  "prepare",
+  ...["finish", "manual", "packed-files", "project", "refuse-publish"].map((name) => `package/${name}`),
+];
 
 function project(t) {
   const outside = mkdtempSync(join(tmpdir(), "quorate-manual-"));
