@@ -124,6 +124,14 @@ describe("the recipe for hooks", { skip: missing(POSTGRES) || missing(SENTRY) },
     assert.deepEqual(repeated, new Set(POINTS));
   });
 
+  test("an order without a tenant is refunded", async () => {
+    await using _worker = start();
+    const handle = await order.submit(5, { id: "no-tenant" });
+    await charged(handle).then(() => handle.cancel());
+    await cancelled(handle);
+    assert.deepEqual((await ledgerOf(handle.id)).flat(), [null, 5, null, -5]);
+  });
+
   test("a cancellation at any statement leaves no charge, and is not reported", async () => {
     await using _worker = start();
     const check = async (point, at) => {
